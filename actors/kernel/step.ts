@@ -48,7 +48,8 @@ export class Stepper<Context = any, Event extends AnyEventObject = AnyEventObjec
 
   constructor(machine: AnyStateMachine) {
     this.machine = machine;
-    machine.options.maxIterations ??= MAX_MICROSTEPS;
+    // xstate's default is Infinity, with which a loop would stall the host.
+    if (!Number.isFinite(machine.options.maxIterations)) machine.options.maxIterations = MAX_MICROSTEPS;
     const self = createActor(machine);
     this.scope = {
       self,

@@ -98,3 +98,13 @@ test('a restored state has the same future as a live one, at every point', () =>
     live = next;
   }
 });
+
+test('a machine that loops without an event throws instead of stalling the host', () => {
+  const looping = setup({}).createMachine({
+    context: {},
+    initial: 'idle',
+    states: { idle: { on: { go: 'a' } }, a: { always: 'b' }, b: { always: 'a' } },
+  });
+  const stepper = new Stepper(looping);
+  expect(() => stepper.step(stepper.start({}), { type: 'go' })).toThrow(/more than 100 microsteps/);
+});
