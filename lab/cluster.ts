@@ -2,7 +2,7 @@
 // Troupe and for tests; each host and node has a connection of its own, so that nothing works only locally.
 import { type RunningHost, startHost } from '../actors/host.ts';
 import type { ActorDefinition } from '../actors/kernel/definition.ts';
-import { KERNEL_LIMITS } from '../actors/kernel/limits.ts';
+import { KERNEL_LIMITS, type KernelLimits } from '../actors/kernel/limits.ts';
 import type { View } from '../actors/kernel/view.ts';
 import type { ServiceRanges } from '../actors/service/settled.ts';
 import { Client } from '../messaging/client/index.ts';
@@ -46,6 +46,8 @@ export interface ClusterOptions {
   readonly services?: Partial<ServiceRanges>;
   /** Addresses of load balancers: networks or ranges, separated by commas. */
   readonly loadBalancerPool?: string;
+  /** Limits of the hosts, such as `maxReplicas` and `maxPods`. */
+  readonly limits?: Partial<KernelLimits>;
   readonly clock?: Clock;
   readonly random?: Random;
   readonly trace?: Trace;
@@ -114,6 +116,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
         cluster,
         name: `h${index}`,
         definitions,
+        limits: options.limits,
         services,
         loadBalancerPool,
       });

@@ -159,6 +159,8 @@ export class Activation {
       try {
         const admitted = held.now ? undefined : await admissionOf(this.definition, mail, this.host);
         decision = this.decide(mail, { admitted });
+        if (decision.object)
+          this.definition.checkLimits?.(held.now?.record.object, decision.object, this.host);
         const claimed = await claimedFor(this, mail, decision, held.now, this.host);
         if (claimed) decision = this.decide(mail, { admitted, claimed }, decision);
       } catch (error) {

@@ -1,5 +1,6 @@
 // What a kind of actor is: its machine, its wire events, its effects, its status. A definition is data for the
 // kernel; it holds no state and touches nothing.
+
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { ActorId } from '../../messaging/identity.ts';
 import type { World } from '../../messaging/ports.ts';
@@ -8,6 +9,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import type { Admission } from './admission.ts';
 import type { Claim } from './claims.ts';
 import type { Host } from './host.ts';
+import type { KernelLimits } from './limits.ts';
 import type { ActorRecord } from './record.ts';
 import type { Sender } from './router.ts';
 import type { State } from './step.ts';
@@ -70,6 +72,13 @@ export type OwnVerb = (
   request: Pick<Sender, 'id'>,
 ) => Promise<unknown>;
 
+/** Throws when a write exceeds a limit of the cluster. `before` is undefined for a new object. */
+export type CheckLimits = (
+  before: KubeObject | undefined,
+  after: KubeObject,
+  host: { readonly limits: KernelLimits; readonly view: View },
+) => void;
+
 export interface ActorLimits {
   /** Messages waiting for one actor; one more is refused with TOO_MANY_REQUESTS. */
   readonly mailbox: number;
@@ -101,6 +110,7 @@ export interface ActorDefinition {
    * the written status in its object. Absent: users cannot write it.
    */
   readonly checkStatus?: (before: KubeObject, after: KubeObject) => void;
+  readonly checkLimits?: CheckLimits;
   /** What other objects say about a new one of this kind. */
   readonly admission?: Admission;
   /** What a change keeps and drops by itself, before it is checked. */

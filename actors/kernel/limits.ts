@@ -31,6 +31,10 @@ export interface KernelLimits {
   readonly notesInFlight: number;
   /** How long a Kubernetes Event is kept. */
   readonly eventTtlMs: number;
+  /** Largest `replicas` of a workload, and largest `parallelism` of a Job. */
+  readonly maxReplicas: number;
+  /** Pods in the cluster, finished ones included. Creations that are in flight together can overshoot it. */
+  readonly maxPods: number;
 }
 
 export const KERNEL_LIMITS: KernelLimits = {
@@ -49,6 +53,8 @@ export const KERNEL_LIMITS: KernelLimits = {
   usageAtOnce: 256,
   notesInFlight: 1_000,
   eventTtlMs: 3_600_000,
+  maxReplicas: 10_000,
+  maxPods: 60_000,
 };
 
 /** A growing delay: `firstMs` doubled per attempt, never over `mostMs`. */

@@ -30,6 +30,11 @@ export const Pod = defineActor({
   admission: { admit: admitPriority, fields: ['priorityClassName', 'priority', 'preemptionPolicy'] },
   verbs: { evict: evictPod, why: whyPlaced },
   checkStatus: checkPodStatus,
+  checkLimits(before, { metadata: { name } }, { limits: { maxPods }, view }) {
+    if (before || view.count('pods') < maxPods) return;
+    const why = `the cluster has reached its limit of ${maxPods} pods (--max-cluster-pods)`;
+    throw new TroupeError('FORBIDDEN', `pods "${name}" is forbidden: ${why}`);
+  },
   checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
 });
 

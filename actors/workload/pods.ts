@@ -1,13 +1,13 @@
 // How workloads have their pods made and ended. Each request may be repeated without harm.
+
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { controlledBy } from '../../schemas/owner.ts';
 import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../kernel/definition.ts';
+import { inBatches } from './batches.ts';
 import { isNamespaceEnding } from './namespace.ts';
 
-/** Asked for at the same time. */
-const AT_ONCE = 50;
 /** Nobody knows what has become of it: it is asked for again later. */
 export const UNKNOWN = ['TIMEOUT', 'UNAVAILABLE', 'UNSURE', 'INTERNAL', 'STALE_FENCE'] as const;
 
@@ -27,7 +27,7 @@ export async function makePods(
   if (names.length === 0 || isNamespaceEnding(scope)) return undefined;
   const unmade: string[] = [];
   let message: string | undefined;
-  await inTurns(names, async (name) => {
+  await inBatches(scope, names, async (name) => {
     try {
       // With an identity of its own it is made once, even when it is gone again by the time it is asked for again.
       const event = { type: 'object.create', body: await bodyOf(name) };
@@ -69,7 +69,7 @@ export function podOf(
 }
 
 export const end: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
-  await inTurns(Object.entries(pods), async ([name, uid]) => {
+  await inBatches(scope, Object.entries(pods), async ([name, uid]) => {
     try {
       await scope.ask(podId(scope, name), { type: 'object.delete', body: { preconditions: { uid } } });
       scope.note({ type: 'Normal', reason: 'SuccessfulDelete', message: `Deleted pod: ${name}` });
@@ -87,12 +87,6 @@ export const note: PerformEffect = async (occurrence: Occurrence, scope) => {
   scope.note(occurrence);
   return undefined;
 };
-
-export async function inTurns<T>(all: readonly T[], work: (one: T) => Promise<void>): Promise<void> {
-  for (let from = 0; from < all.length; from += AT_ONCE) {
-    await Promise.all(all.slice(from, from + AT_ONCE).map(work));
-  }
-}
 
 export function podId({ self }: Pick<EffectScope, 'self'>, name: string) {
   return { plural: 'pods', namespace: self.namespace, name };

@@ -1,10 +1,12 @@
 // The actor of a CronJob: its machine, events, effects and status tied together for the kernel.
+
 import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { validateUpdate } from '../../../schemas/validate.ts';
 import { type CronJobStatus, cronJobKind } from '../../../schemas/workload/cron-job.ts';
 import { defineActor } from '../../kernel/definition.ts';
 import type { State } from '../../kernel/step.ts';
+import { limitReplicas } from '../limits.ts';
 import { cronJobEffects } from './effects.ts';
 import { CronTold } from './events.ts';
 import { cronJobMachine } from './machine.ts';
@@ -16,6 +18,7 @@ export const CronJob = defineActor({
   decodeEvent: (value) => decodeOrThrow(CronTold, value, 'an event for a CronJob'),
   effects: cronJobEffects,
   status: cronJobStatus,
+  checkLimits: limitReplicas(cronJobKind, 'spec.jobTemplate.spec.parallelism'),
   checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
 });
 

@@ -1,8 +1,10 @@
 // The actor of a Deployment: its machine, events, effects and status tied together for the kernel.
+
 import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
 import { validateUpdate } from '../../../schemas/validate.ts';
 import { deploymentKind } from '../../../schemas/workload/deployment.ts';
 import { defineActor } from '../../kernel/definition.ts';
+import { limitReplicas } from '../limits.ts';
 import { scale } from '../scale.ts';
 import { deploymentEffects } from './effects.ts';
 import { DeploymentTold } from './events.ts';
@@ -16,5 +18,6 @@ export const Deployment = defineActor({
   effects: deploymentEffects,
   status: deploymentStatus,
   verbs: { scale },
+  checkLimits: limitReplicas(deploymentKind),
   checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
 });

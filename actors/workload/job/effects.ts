@@ -1,5 +1,6 @@
 // What a Job does in the world: it asks for pods, has them end, and lets go of those that it has counted. Each may be
 // repeated without harm; none decides anything.
+
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
@@ -7,7 +8,8 @@ import type { Job } from '../../../schemas/workload/job.ts';
 import { JOB_TRACKING, withoutTracking } from '../../../schemas/workload/notes.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/definition.ts';
 import { decodeRecord } from '../../kernel/record.ts';
-import { end, inTurns, makePods, note, podId, UNKNOWN } from '../pods.ts';
+import { inBatches } from '../batches.ts';
+import { end, makePods, note, podId, UNKNOWN } from '../pods.ts';
 import type { Drawn } from './count.ts';
 import { podFrom } from './pod.ts';
 
@@ -21,7 +23,7 @@ const make: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, Dra
 };
 
 const release: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
-  await inTurns(Object.entries(pods), async ([name, uid]) => {
+  await inBatches(scope, Object.entries(pods), async ([name, uid]) => {
     for (let attempt = 1; attempt <= TRIES; attempt += 1) {
       try {
         return await letGo(name, uid, scope);

@@ -48,7 +48,7 @@ export interface JobContext extends Counts {
 /** After a pod has failed; doubled with each further one in a row, never over the second: Kubernetes' numbers. */
 const FIRST_DELAY_MS = 10_000;
 const MOST_DELAY_MS = 360_000;
-/** Pods made by one decision; the rest follow with the next. */
+/** Creations, and deletions, that may be outstanding. A change of the spec never waits behind more than these. */
 const AT_ONCE = 500;
 
 export function planOf(before: JobContext, seen: JobSeen, at: number): JobContext {
@@ -70,7 +70,8 @@ export function planOf(before: JobContext, seen: JobSeen, at: number): JobContex
   const heldUntil = heldAfter(before, counts, at);
   // Where a pod is made up for only when it has ended, one on its way out still has its place.
   const placed = active + leaving.filter(isOpen).length;
-  const missing = heldUntil !== undefined ? 0 : Math.min(wanted - placed, before.refusals > 0 ? 1 : AT_ONCE);
+  const creatable = before.refusals > 0 ? 1 : AT_ONCE - making.length;
+  const missing = heldUntil !== undefined ? 0 : Math.min(wanted - placed, creatable);
   const fresh = draw({ ...before, ...counts }, missing, spec);
   const conditions = conditionsAfter(before.conditions, { target, isFinished, suspend: spec.suspend, at });
   const isResumed = isSuspended(before.conditions) && !isSuspended(conditions);
@@ -133,7 +134,7 @@ function toldToEnd(
   };
   const least = staying.filter((pod) => rank(pod) < 2).length;
   const first = [...staying].reverse().sort((left, right) => rank(left) - rank(right));
-  const told = first.slice(0, Math.max(surplus, least));
+  const told = first.slice(0, Math.min(Math.max(surplus, least), AT_ONCE));
   return {
     pods: Object.fromEntries(told.map(({ name }) => [name, { ...pods[name], isTold: true as const }])),
     uids: Object.fromEntries(told.map(({ name, uid }) => [name, uid])),

@@ -1,8 +1,10 @@
 // The actor of a ReplicaSet: its machine, events, effects and status tied together for the kernel.
+
 import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
 import { validateUpdate } from '../../../schemas/validate.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import { defineActor } from '../../kernel/definition.ts';
+import { limitReplicas } from '../limits.ts';
 import { scale } from '../scale.ts';
 import { setEffects } from './effects.ts';
 import { SetTold } from './events.ts';
@@ -16,5 +18,6 @@ export const ReplicaSet = defineActor({
   effects: setEffects,
   status: setStatus,
   verbs: { scale },
+  checkLimits: limitReplicas(replicaSetKind),
   checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
 });

@@ -55,7 +55,7 @@ export const NOT_COUNTED: Tally = {
 /** After a failure; doubled with each further one, never over the second. */
 export const FIRST_RETRY_MS = 1_000;
 export const MOST_RETRY_MS = 300_000;
-/** Pods made and ended by one decision; the rest follow with the next count. */
+/** Creations, and deletions, that may be outstanding. A change of the spec never waits behind more than these. */
 const AT_ONCE = 500;
 /** After a failure one is tried, before all the others fail as well. */
 const TRIED = 1;
@@ -80,12 +80,13 @@ export function planOf(
   const told = new Set(ending.map(([name]) => name));
   const staying = members.filter(({ name }) => !told.has(name));
   const surplus = Math.max(0, staying.length - wanted);
-  const end = staying.slice(0, Math.min(surplus, AT_ONCE)).map(({ name, uid }) => [name, uid] as const);
+  const deletable = Math.max(0, AT_ONCE - ending.length);
+  const end = staying.slice(0, Math.min(surplus, deletable)).map(({ name, uid }) => [name, uid] as const);
   const missing = Math.max(0, wanted - members.length - making.length);
   const isMended = missing === 0 || (before.making.length > 0 && making.length === 0 && !before.isHeldBack);
   const { failure: former, attempts: failed, isHeldBack, ...rest } = before;
   const failure = isMended ? undefined : former;
-  const most = isHeldBack || failing ? 0 : failure ? TRIED : AT_ONCE;
+  const most = isHeldBack || failing ? 0 : failure ? TRIED : AT_ONCE - making.length;
   const { names: make, drawn } = draw(
     before,
     Math.min(missing, most),

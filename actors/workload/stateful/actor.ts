@@ -1,8 +1,10 @@
 // The actor of a StatefulSet: its plan, effects and status tied together for the kernel.
+
 import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
 import { validateUpdate } from '../../../schemas/validate.ts';
 import { statefulSetKind } from '../../../schemas/workload/stateful-set.ts';
 import { defineActor } from '../../kernel/definition.ts';
+import { limitReplicas } from '../limits.ts';
 import { scale } from '../scale.ts';
 import { UpkeepTold } from '../upkeep/events.ts';
 import { upkeepMachine } from '../upkeep/machine.ts';
@@ -17,5 +19,6 @@ export const StatefulSet = defineActor({
   effects: statefulEffects,
   status: statefulStatus,
   verbs: { scale },
+  checkLimits: limitReplicas(statefulSetKind),
   checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
 });

@@ -12,7 +12,7 @@ import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import type { StatefulSet, StatefulSetSpec } from '../../../schemas/workload/stateful-set.ts';
 import type { PodSeen, PodsSeen } from '../upkeep/events.ts';
 import { templateHash } from '../upkeep/hash.ts';
-import { Look, NOTHING_YET, type Plan, type UpkeepContext } from '../upkeep/plan.ts';
+import { AT_ONCE, Look, NOTHING_YET, type Plan, type UpkeepContext } from '../upkeep/plan.ts';
 import { ordinalOf } from './pod.ts';
 
 /** A pod that is asked for: `number` tells it from others that had its name. */
@@ -70,12 +70,14 @@ function placesOf(set: StatefulSet, pods: readonly PodSeen[]): { places: Place[]
   const { replicas = 1, ordinals } = set.spec!;
   const start = ordinals?.start ?? 0;
   const named = new Map(pods.map((pod) => [pod.name, pod]));
-  const places = Array.from({ length: replicas }, (_, index) => {
+  const ordinal = ({ name }: PodSeen) => ordinalOf(set, name) ?? 0;
+  // Places further than two batches beyond the last pod are all empty, and none of them is filled next.
+  const used = pods.reduce((most, pod) => Math.max(most, ordinal(pod) - start + 1), 0);
+  const places = Array.from({ length: Math.min(replicas, used + 2 * AT_ONCE) }, (_, index) => {
     const name = `${set.metadata.name}-${start + index}`;
     return { name, index, pod: named.get(name) };
   });
   const wanted = new Set(places.map(({ name }) => name));
-  const ordinal = ({ name }: PodSeen) => ordinalOf(set, name) ?? 0;
   const surplus = pods.filter(({ name }) => !wanted.has(name)).sort((a, b) => ordinal(b) - ordinal(a));
   return { places, surplus };
 }
@@ -117,7 +119,7 @@ function reduce(
   surplus: readonly PodSeen[],
   { look, isOrdered, mayEnd }: Pick<Filling, 'look' | 'isOrdered'> & { readonly mayEnd: boolean },
 ): boolean {
-  for (const pod of surplus) {
+  for (const pod of isOrdered ? surplus : surplus.filter(({ leaving }) => !leaving).slice(0, AT_ONCE)) {
     if (mayEnd && look.stays(pod)) look.end(pod);
     if (isOrdered) break;
   }
@@ -136,7 +138,7 @@ function renew(
   const { type, rollingUpdate } = spec.updateStrategy ?? {};
   if (type === 'OnDelete') return;
   const { partition = 0, maxUnavailable = 1 } = rollingUpdate ?? {};
-  const most = Math.max(1, shareOf(maxUnavailable, places.length, 'down'));
+  const most = Math.max(1, shareOf(maxUnavailable, spec.replicas ?? 1, 'down'));
   const isUp = ({ pod }: Place) => pod !== undefined && look.isUp(pod);
   let missing = 0;
   for (const place of places.slice(partition).reverse()) {

@@ -46,8 +46,8 @@ const FIRST_DELAY_MS = 1_000;
 const MOST_DELAY_MS = 900_000;
 const MOST_REFUSED_MS = 300_000;
 const FORGIVEN_MS = 2 * MOST_DELAY_MS;
-/** Pods made by one decision; the rest follow with the next. */
-const AT_ONCE = 500;
+/** Creations, and deletions, that may be outstanding. A change of the spec never waits behind more than these. */
+export const AT_ONCE = 500;
 /** After they could not be made one is tried, before all the others fail as well. */
 const TRIED = 1;
 
@@ -129,7 +129,7 @@ export class Look<Asked> {
   }
 
   get dueAt(): { readonly dueAt?: number } {
-    return this.waits.length > 0 ? { dueAt: Math.min(...this.waits) } : {};
+    return this.waits.length > 0 ? { dueAt: this.waits.reduce((a, b) => Math.min(a, b)) } : {};
   }
 
   /** One that was made after all puts an end to it. */

@@ -1,0 +1,19 @@
+// Refuses a workload that is larger than the cluster allows. A stored one that is too large can still be changed,
+// scaled down and deleted.
+import { Findings } from '../../schemas/findings.ts';
+import type { Kind } from '../../schemas/kind.ts';
+import { invalid } from '../../schemas/validate.ts';
+import type { CheckLimits } from '../kernel/definition.ts';
+
+/** `path` names the field that sets the number of pods. */
+export function limitReplicas(kind: Kind, path = 'spec.replicas'): CheckLimits {
+  const steps = path.split('.');
+  const countIn = (object: unknown): number => steps.reduce((value: any, step) => value?.[step], object) ?? 0;
+  return (before, after, { limits: { maxReplicas } }) => {
+    const count = countIn(after);
+    if (count <= maxReplicas || count <= countIn(before)) return;
+    const findings = new Findings();
+    findings.invalid(path, count, `must be less than or equal to ${maxReplicas} (the --max-replicas limit)`);
+    throw invalid(kind, after.metadata.name, findings.causes);
+  };
+}

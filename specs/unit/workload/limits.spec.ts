@@ -1,0 +1,86 @@
+// Workloads that are far too large: refused past the limits, and created in bounded batches below them.
+import { inBatches } from '../../../actors/workload/batches.ts';
+import { limitReplicas } from '../../../actors/workload/limits.ts';
+import { startCluster, systemClock } from '../../../index.ts';
+import { deploymentKind } from '../../../schemas/workload/deployment.ts';
+import { podNamed } from '../../support/kernel-world.ts';
+import { cronJob, deployment, job, replicaSet, statefulSet } from '../../support/workloads.ts';
+
+const MILLION = 1_000_000;
+let cluster: Awaited<ReturnType<typeof startCluster>>;
+afterEach(() => cluster?.close());
+
+function untilPods(holds: (count: number) => boolean) {
+  const { view } = cluster.hosts[0]!.kernel;
+  return new Promise<void>((resolve) => {
+    const check = () => holds(view.count('pods')) && resolve();
+    view.onChange(check);
+    check();
+  });
+}
+
+test.each([
+  ['spec.replicas', deployment(MILLION)],
+  ['spec.replicas', replicaSet(MILLION)],
+  ['spec.replicas', statefulSet(MILLION)],
+  ['spec.parallelism', job({ parallelism: MILLION })],
+  ['spec.jobTemplate.spec.parallelism', cronJob('* * * * *', {}, { parallelism: MILLION })],
+])('%s of a million is refused, also in a dry run', async (path, object) => {
+  cluster = await startCluster({ nodes: 0 });
+  const text = `${path}: Invalid value: 1000000: must be less than or equal to 10000 (the --max-replicas limit)`;
+  await expect(cluster.create(object)).rejects.toThrow(text);
+  await expect(cluster.apply(object, { dryRun: true })).rejects.toThrow(text);
+});
+
+test('scale obeys the configured limit, and the cluster refuses pods past its own', async () => {
+  cluster = await startCluster({ limits: { maxReplicas: 3, maxPods: 3 } });
+  await cluster.create(deployment(3));
+  await expect(cluster.scale('deploy', 'web', 4)).rejects.toThrow('less than or equal to 3');
+  await untilPods((count) => count === 3);
+  await expect(cluster.create(podNamed('more'))).rejects.toThrow('reached its limit of 3 pods');
+});
+
+test('a stored workload above the limit can stay or shrink, but not grow', () => {
+  const check = (replicas: number) => () =>
+    limitReplicas(deploymentKind)(deployment(20), deployment(replicas), {
+      limits: { maxReplicas: 5 },
+    } as any);
+  expect(check(20)).not.toThrow();
+  expect(check(10)).not.toThrow();
+  expect(check(21)).toThrow('less than or equal to 5');
+});
+
+test.each([
+  ['deploy', deployment(MILLION), { replicas: 1 }],
+  ['sts', statefulSet(MILLION, { podManagementPolicy: 'Parallel' }), { replicas: 1 }],
+  ['job', job({ parallelism: MILLION }, 'web'), { parallelism: 1 }],
+])(
+  'with the limit raised, a correction of a %s overtakes a million creations',
+  async (kind, object, spec) => {
+    cluster = await startCluster({ nodes: 0, limits: { maxReplicas: MILLION } });
+    await cluster.create(object);
+    await untilPods((count) => count >= 100);
+    await cluster.patch(kind, 'web', { spec });
+    let peak = 0;
+    await untilPods((count) => {
+      peak = Math.max(peak, count);
+      return count === 1;
+    });
+    expect(peak).toBeLessThan(2_000);
+  },
+  180_000,
+);
+
+test('the workloads of a host share one bound on requests in flight', async () => {
+  const scope: any = { signal: new AbortController().signal, world: { clock: systemClock() } };
+  const count = { now: 0, peak: 0, done: 0 };
+  const work = async () => {
+    count.peak = Math.max(count.peak, ++count.now);
+    await null;
+    count.now -= 1;
+    count.done += 1;
+  };
+  await Promise.all(Array.from({ length: 40 }, () => inBatches(scope, Array(120).fill(0), work)));
+  expect(count.done).toBe(4_800);
+  expect(count.peak).toBeLessThan(550);
+});
