@@ -196,6 +196,8 @@ export interface Bucket {
   history(key: string): Promise<Entry[]>;
   /** The newest revision of the bucket, as the leader knows it. */
   lastRevision(): Promise<number>;
+  /** When the bucket was created, in epoch milliseconds. A memory bucket is created again after a server restart. */
+  createdAt?(): Promise<number>;
   /**
    * Everything that happens, in order, each (key, revision) once, without gaps, over reconnections and server
    * restarts. Ends when `signal` is aborted or the bucket is closed; throws `GONE` when `fromRevision` or the place

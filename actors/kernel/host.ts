@@ -11,6 +11,7 @@ import type { TroupeError } from '../../schemas/errors.ts';
 import type { Activation } from './activation.ts';
 import type { ActivationHost } from './activation-host.ts';
 import { Asking, type Done } from './asking.ts';
+import { backlogLimits } from './backlog.ts';
 import { Catalog } from './catalog.ts';
 import { Deadlines, type DeadlinesHost } from './deadlines.ts';
 import type { ActorDefinition } from './definition.ts';
@@ -102,7 +103,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.incarnation = random.uuid();
     const newId = () => this.nextId();
     this.router = new Router({ bus, clock, subjects: this.subjects, limits, newId });
-    this.view = new View({ bucket: buckets.objects, clock, trace, backlog: limits.watchBacklog });
+    this.view = new View({ bucket: buckets.objects, clock, trace, ...backlogLimits(limits) });
     this.notes = new Notes({
       bucket: buckets.events,
       clock,

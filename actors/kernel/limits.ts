@@ -21,8 +21,14 @@ export interface KernelLimits {
   readonly commitAttempts: number;
   /** A read that has waited so long for the store is answered with what this host has seen, and says so. */
   readonly newestMs: number;
-  /** Changes kept in memory for watchers that resume. */
+  /** Changes kept in memory per kind, for watches that resume and for paged lists. */
   readonly watchBacklog: number;
+  /** Bytes that those changes may hold, over all kinds. */
+  readonly watchBacklogBytes: number;
+  /** How long a read waits for a resource version that the store has not reached, as in Kubernetes. */
+  readonly futureRevisionMs: number;
+  /** Bytes of request bodies that a host works on at once; further requests get 429. */
+  readonly requestBytes: number;
   /** Bound on asking nodes what they use, all together: less than a client waits before it asks again. */
   readonly usageMs: number;
   /** Nodes asked at a time. */
@@ -49,6 +55,9 @@ export const KERNEL_LIMITS: KernelLimits = {
   commitAttempts: 5,
   newestMs: 1_000,
   watchBacklog: 10_000,
+  watchBacklogBytes: 64 * 1024 * 1024,
+  futureRevisionMs: 3_000,
+  requestBytes: 64 * 1024 * 1024,
   usageMs: 3_500,
   usageAtOnce: 256,
   notesInFlight: 1_000,

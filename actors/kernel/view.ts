@@ -5,7 +5,8 @@
 import { idOfKey } from '../../messaging/identity.ts';
 import type { Bucket, Clock, Entry, Trace } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { backOff } from './limits.ts';
+import { Backlog, type PastChange } from './backlog.ts';
+import { backOff, KERNEL_LIMITS } from './limits.ts';
 import { type ActorRecord, decodeRecord } from './record.ts';
 
 /** One key as the view knows it. Values are decoded when somebody looks. */
@@ -52,11 +53,13 @@ const FIRST_RETRY_MS = 100;
 const MOST_RETRY_MS = 5_000;
 
 export interface ViewOptions {
-  readonly bucket: Bucket;
+  readonly bucket: Pick<Bucket, 'name' | 'watch'>;
   readonly clock: Clock;
   readonly trace: Trace;
-  /** Changes kept for watchers that resume. */
+  /** Changes kept per kind for watchers that resume. */
   readonly backlog: number;
+  /** Bytes that those changes may hold, over all kinds. */
+  readonly backlogBytes?: number;
 }
 
 export class View {
@@ -65,15 +68,14 @@ export class View {
   private readonly listeners = new Set<(change: Change) => void>();
   private readonly waiting: { revision: number; wake: () => void }[] = [];
   private readonly stopping = new AbortController();
-  private backlog: Change[] = [];
+  private readonly gapListeners = new Set<() => void>();
+  private readonly backlog: Backlog;
   private latest = 0;
-  /** Revisions up to this one can no longer be resumed from. */
-  private floor = 0;
-  private current = false;
   private whole = false;
 
   constructor(options: ViewOptions) {
     this.options = options;
+    this.backlog = new Backlog(options.backlog, options.backlogBytes ?? KERNEL_LIMITS.watchBacklogBytes);
   }
 
   /** Starts the watcher and resolves when everything stored so far has been seen. */
@@ -162,13 +164,27 @@ export class View {
     });
   }
 
-  /** Changes after `revision`; throws GONE when they are no longer kept. */
-  since(revision: number): readonly Change[] {
-    if (revision < this.floor) {
-      const message = `too old resource version: ${revision} (${this.floor})`;
-      throw new TroupeError('GONE', message);
+  /** Calls when the view has missed changes and is about to read the bucket again. Returns the way to stop. */
+  onGap(listener: () => void): () => void {
+    this.gapListeners.add(listener);
+    return () => this.gapListeners.delete(listener);
+  }
+
+  /** Changes of one kind after `revision`; throws GONE when they are no longer kept. */
+  since(plural: string, revision: number): readonly PastChange[] {
+    if (!this.whole) throw new TroupeError('GONE', `too old resource version: ${revision}`);
+    return this.backlog.since(plural, revision);
+  }
+
+  /** Removes entries written up to `epochMs`. A bucket with a maximum age drops them without a delete marker. */
+  expire(epochMs: number): void {
+    for (const entries of this.kinds.values()) {
+      for (const [key, before] of entries) {
+        if (before.createdAt > epochMs) continue;
+        entries.delete(key);
+        this.tell({ key, revision: this.latest, now: undefined, before });
+      }
     }
-    return this.backlog.filter((change) => change.revision > revision);
   }
 
   private async follow(): Promise<void> {
@@ -182,13 +198,14 @@ export class View {
         for await (const event of bucket.watch({ signal, fromRevision })) {
           failures = 0;
           if (event.type === 'current') {
-            if (seen && !this.current) this.floor = event.revision;
+            if (seen) this.beginResync();
             if (seen) this.dropUnseen(seen, event.revision);
+            if (seen) this.backlog.reset(Math.max(this.latest, event.revision));
             seen = undefined;
             resumable = true;
             this.caughtUp(event.revision);
           } else {
-            if (seen) this.whole = false;
+            if (seen) this.beginResync();
             seen?.add(event.entry.key);
             this.take(event.entry);
           }
@@ -199,6 +216,12 @@ export class View {
       }
       if (!signal.aborted) await clock.sleep(backOff(failures, FIRST_RETRY_MS, MOST_RETRY_MS), signal);
     }
+  }
+
+  private beginResync(): void {
+    if (!this.whole) return;
+    this.whole = false;
+    for (const listener of this.gapListeners) listener();
   }
 
   private take(entry: Entry): void {
@@ -238,13 +261,8 @@ export class View {
   }
 
   private tell(change: Change): void {
-    if (this.current) {
-      this.backlog.push(change);
-      if (this.backlog.length > 2 * this.options.backlog) {
-        this.backlog = this.backlog.slice(-this.options.backlog);
-        this.floor = this.backlog[0]!.revision - 1;
-      }
-    }
+    if (this.whole)
+      this.backlog.push(pluralOf(change.key), { ...change, atMs: this.options.clock.monotonic() });
     for (const listener of this.listeners) {
       try {
         listener(change);
@@ -273,7 +291,6 @@ export class View {
 
   private caughtUp(revision: number): void {
     this.latest = Math.max(this.latest, revision);
-    this.current = true;
     this.whole = true;
     this.wake();
   }

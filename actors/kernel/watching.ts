@@ -55,7 +55,7 @@ export async function streamWatch(request: WatchRequest): Promise<void> {
     for (const seen of selected(view, kind.plural, criteria)) send('ADDED', shown(seen));
     send('BOOKMARK', bookmark(kind, view.revision, true));
   } else {
-    for (const change of view.since(request.from)) if (relevant(change.key)) show(change);
+    for (const change of view.since(kind.plural, request.from)) if (relevant(change.key)) show(change);
   }
   const cancel = bus.subscribe(`${message.reply}.cancel`, () => ended.abort());
   const stopListening = view.onChange((change) => {

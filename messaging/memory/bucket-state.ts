@@ -15,6 +15,7 @@ const EMPTY = new Uint8Array(0);
 export class BucketState {
   readonly name: string;
   readonly settings: BucketSettings;
+  readonly createdAt: number;
   /** False once destroyed, or lost with the server's memory. */
   open = true;
   lastRevision = 0;
@@ -24,7 +25,8 @@ export class BucketState {
   /** In order of revision, since a map keeps the order of insertion. */
   readonly #byRevision = new Map<number, Entry>();
 
-  constructor(name: string, settings: BucketSettings) {
+  constructor(name: string, settings: BucketSettings, createdAt: number) {
+    this.createdAt = createdAt;
     this.name = name;
     this.settings = settings;
   }

@@ -53,6 +53,10 @@ export class MemoryBucket implements Bucket {
     return this.#read('', (state) => state.lastRevision);
   }
 
+  async createdAt(): Promise<number> {
+    return this.#read('', (state) => state.createdAt);
+  }
+
   async update(key: string, value: Uint8Array, expected: number): Promise<number> {
     this.#checkWrite(key, value);
     return this.#write(key, value, 'put', expected);

@@ -76,7 +76,7 @@ export class MemoryStore implements Store {
 export function openState(network: MemoryNetwork, name: string, settings: BucketSettings): BucketState {
   let state = network.buckets.get(name);
   if (!state) {
-    state = new BucketState(name, settings);
+    state = new BucketState(name, settings, network.clock.now());
     network.buckets.set(name, state);
   }
   return state;

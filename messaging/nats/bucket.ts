@@ -69,6 +69,11 @@ export class NatsBucket implements Bucket {
     return info.state.last_seq;
   }
 
+  async createdAt(): Promise<number> {
+    const info = await this.#read(() => this.#input.api.info(this.#input.stream));
+    return Date.parse(info.created);
+  }
+
   async update(key: string, value: Uint8Array, expected: number): Promise<number> {
     checkKey(key);
     try {

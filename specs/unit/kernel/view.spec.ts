@@ -70,3 +70,17 @@ test('says that it is not whole while a watch that began anew has not shown ever
   expect(heard).toEqual(['pods.default.a false', 'pods.default.c false', 'pods.default.b false']);
   expect([view.isWhole, view.revision]).toEqual([true, revision]);
 });
+
+test('the backlog is bounded by bytes, and churn on one kind keeps the history of another', async () => {
+  const { clock, bucket } = await fixture([]);
+  const view = new View({ bucket, clock, trace: silentTrace, backlog: 100, backlogBytes: 110_000 });
+  await clock.until(view.start());
+  let last = await bucket.put('pods.default.a', record('a'));
+  for (let index = 0; index < 50; index += 1) {
+    last = await bucket.put('configmaps.default.big', record('x'.repeat(10_000)));
+  }
+  await clock.until(view.reach(last));
+  expect(view.since('configmaps', last - 10)).toHaveLength(10);
+  expect(() => view.since('configmaps', last - 11)).toThrow('too old resource version');
+  expect(view.since('pods', 0).map(({ key }) => key)).toEqual(['pods.default.a']);
+});
