@@ -45,6 +45,7 @@ export interface ConfigInput {
  * `restrict_oom_score_adj`: without CAP_SYS_RESOURCE no container would start otherwise.
  * `netns_mounts_under_state_dir`: keeps the pods' network namespaces out of the machine's /run/netns.
  * `opt`: containerd would make /opt/containerd.
+ * `nri`: 2.x would replace the machine's /var/run/nri/nri.sock and launch the plugins in /opt/nri.
  */
 export function containerdConfig(paths: ContainerdPaths, input: ConfigInput): string {
   const cri = 'plugins."io.containerd.grpc.v1.cri"';
@@ -64,6 +65,8 @@ export function containerdConfig(paths: ContainerdPaths, input: ConfigInput): st
     '  level = "warn"',
     '[plugins."io.containerd.internal.v1.opt"]',
     `  path = ${quoted(paths.opt)}`,
+    '[plugins."io.containerd.nri.v1.nri"]',
+    '  disable = true',
     `[${cri}]`,
     `  sandbox_image = ${quoted(input.sandboxImage)}`,
     '  restrict_oom_score_adj = true',

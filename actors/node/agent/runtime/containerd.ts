@@ -16,6 +16,7 @@ import {
   mirrorConfig,
 } from './containerd-config.ts';
 import { connectCri } from './cri.ts';
+import { selectOciRuntimes } from './oci-runtimes.ts';
 import {
   findContainerd,
   findProgram,
@@ -25,6 +26,7 @@ import {
   signalProcess,
   systemPath,
 } from './processes.ts';
+import { runProgram } from './programs.ts';
 
 /** How long containerd may take until it answers; it takes about 0.3 s, and some seconds on a loaded machine. */
 const READY_WITHIN_MS = 10_000;
@@ -120,7 +122,8 @@ export async function launchContainerd(
   await rm(paths.socket, { force: true });
   await rotate(paths.log);
   const output = await open(paths.log, 'a', 0o600);
-  const env = { ...process.env, PATH: systemPath() };
+  // With NOTIFY_SOCKET, containerd would report its own state to systemd as that of the enclosing service.
+  const env = { ...process.env, PATH: systemPath(), NOTIFY_SOCKET: undefined };
   const stdio = ['ignore', output.fd, output.fd] as const;
   const child = spawn(argv[0]!, argv.slice(1), { detached: true, cwd: '/', env, stdio: [...stdio] });
   const exited = new Promise<void>((resolve) => {
@@ -212,12 +215,8 @@ function checkMachine(paths: ContainerdPaths): void {
 }
 
 async function writeConfig(paths: ContainerdPaths, options: ContainerdOptions): Promise<void> {
-  const ociRuntimes: { name: string; path: string }[] = [];
-  for (const name of ['crun', 'runc']) {
-    const program = await findProgram(name);
-    if (program !== undefined) ociRuntimes.push({ name, path: program });
-  }
-  if (ociRuntimes.length === 0) throw missing('crun or runc', 'crun');
+  const { ociRuntimes, summary } = await selectOciRuntimes({ program: findProgram, run: runProgram });
+  options.log?.(`using ${summary}`);
   const text = containerdConfig(paths, {
     cniConfDir: options.cniConfDir,
     cniBinDir: await cniBinDir(),
