@@ -12,7 +12,7 @@ import { Budgets } from './disruption/budgets.ts';
 import type { ActorDefinition } from './kernel/definition.ts';
 import { Host, type HostOptions } from './kernel/host.ts';
 import { openBuckets } from './kernel/host-buckets.ts';
-import { Node } from './node/actor.ts';
+import { nodeActor } from './node/actor.ts';
 import { nodeRules } from './node/authority/rules.ts';
 import { LIVENESS, Liveness, type LivenessLimits } from './node/liveness.ts';
 import { Pod } from './pod/actor.ts';
@@ -24,7 +24,13 @@ import { POOL_KEY, poolConfig, poolTextIn } from './service/balancer/config.ts';
 import { EndpointSlice, Endpoints } from './service/endpoints.ts';
 import { FirstService, firstService } from './service/first.ts';
 import { Publisher } from './service/publisher.ts';
-import { rangesToSettle, SERVICE_RANGES, type ServiceRanges, settledRanges } from './service/settled.ts';
+import {
+  networksOf,
+  rangesToSettle,
+  SERVICE_RANGES,
+  type ServiceRanges,
+  settledRanges,
+} from './service/settled.ts';
 import { ClaimSweep } from './service/sweep.ts';
 import { Binder } from './volume/binder.ts';
 import { PersistentVolumeClaim } from './volume/claim/actor.ts';
@@ -53,7 +59,7 @@ export const DEFINITIONS: readonly ActorDefinition[] = definitionsFor(SERVICE_RA
 function definitionsFor(ranges: ServiceRanges): readonly ActorDefinition[] {
   return [
     Pod,
-    Node,
+    nodeActor(networksOf(ranges).podNetwork),
     Namespace,
     ConfigMap,
     Secret,
@@ -78,11 +84,11 @@ function definitionsFor(ranges: ServiceRanges): readonly ActorDefinition[] {
   ];
 }
 
-export interface StartHostOptions extends Omit<HostOptions, 'definitions'> {
+export interface StartHostOptions extends Omit<HostOptions, 'definitions' | 'networks'> {
   /** Kinds of the embedder's own, beside Troupe's. */
   readonly definitions?: readonly ActorDefinition[];
   readonly liveness?: Partial<LivenessLimits>;
-  /** The addresses and node ports of Services, where the cluster begins; another host's are refused with CONFLICT. */
+  /** Address ranges of Services and pods, and node ports. The first host fixes them; others get CONFLICT. */
   readonly services?: Partial<ServiceRanges>;
   /** Addresses of load balancers, where none are configured yet: networks or ranges, separated by commas. */
   readonly loadBalancerPool?: string;
@@ -102,7 +108,10 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   const opened = await openBuckets(options, { services: rangesToSettle(options.services) });
   const ranges = settledRanges(opened.settled, options.cluster, options.services);
   const definitions = [...definitionsFor(ranges), ...(options.definitions ?? [])];
-  const kernel = await Host.start({ nodeRules, ...options, definitions }, opened);
+  const kernel = await Host.start(
+    { nodeRules, ...options, definitions, networks: networksOf(ranges) },
+    opened,
+  );
   const limits = { ...LIVENESS, ...options.liveness };
   // What looks at the view and speaks to actors of this host; the last is stopped first.
   const watchers = [

@@ -23,7 +23,7 @@ import { KERNEL_LIMITS, type KernelLimits } from './limits.ts';
 import type { Answer, Mail } from './mailbox.ts';
 import { Mailroom } from './mailroom.ts';
 import { nameTaken, untilNameIsFree } from './namesake.ts';
-import { NodeDesk } from './node-desk.ts';
+import { type ClusterNetworks, NodeDesk } from './node-desk.ts';
 import type { NodeRulesOf } from './node-rules.ts';
 import { Notes } from './notes.ts';
 import { Performer } from './performer.ts';
@@ -36,6 +36,8 @@ import { readableBy, StoredVersions } from './versions.ts';
 import { type Change, View } from './view.ts';
 
 export interface HostOptions {
+  /** Passed on to nodes. */
+  readonly networks?: ClusterNetworks;
   readonly world: World;
   readonly cluster: string;
   /** Unique among living hosts; a restarted host keeps its name and takes its shards back at once. */
@@ -155,7 +157,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     const rules = options.nodeRules?.({ view, bucket: this.bucket });
     const deliver = (id: ActorId, mail: Mail) => this.catalog.activate(id).deliver(mail);
     this.mailroom = new Mailroom({ bus, clock, trace, subjects, rules, newId, deliver });
-    const shape = { cluster, shards: limits.shards };
+    const shape = { cluster, shards: limits.shards, networks: options.networks };
     this.nodeDesk = rules && new NodeDesk({ bus, trace, subjects, rules, shape });
     const door = { host: this, events: buckets.events, definitions: options.definitions, nodeRules: rules };
     this.door = options.door === false ? undefined : new Door(door);

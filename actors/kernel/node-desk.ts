@@ -9,10 +9,18 @@ import type { NodeRules } from './node-rules.ts';
 /** Hosts share what is said. */
 const GROUP = 'q';
 
+/** The address ranges of a cluster, in CIDR notation. */
+export interface ClusterNetworks {
+  readonly podNetwork: string;
+  readonly serviceNetwork: string;
+}
+
 /** What a node must know of its cluster before it can speak to actors. */
 export interface ClusterShape {
   readonly cluster: string;
   readonly shards: number;
+  /** Older hosts do not send it; they use the default pod network. */
+  readonly networks?: ClusterNetworks;
 }
 
 export interface NodeDeskOptions {

@@ -10,15 +10,16 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../kernel/definition.ts';
 import { type Kept, keptRecord, readKept, writeKept } from '../kernel/kept.ts';
 
-/** All pod addresses of a cluster, and the size of a node's share. */
+/** The default pod network, and the size of a node's share. */
 export const POD_NETWORK = '10.244.0.0/16';
-const NODE_PREFIX = 24;
+export const NODE_PREFIX = 24;
 
 function idOfRange(cidr: string): ActorId {
   return { plural: 'podcidrs', namespace: '', name: cidr.replace(/[./]/g, '-') };
 }
 
-interface ClaimParams {
+export interface ClaimParams {
+  readonly podNetwork: string;
   readonly avoid: readonly string[];
   /** Undefined while no machine has the node's name. */
   readonly machine?: string;
@@ -29,7 +30,9 @@ const claimCidr: PerformEffect = async (params: ClaimParams, scope) => {
   for (const cidr of candidates(params, scope)) {
     if (await claim(bucket, cidr, params.machine, scope)) return { type: 'node.cidrClaimed', cidr };
   }
-  const message = `no range of ${POD_NETWORK} is left for node ${scope.self.name}`;
+  const routed = params.avoid.filter((cidr) => overlaps(cidr, params.podNetwork)).join(', ');
+  const cause = routed && `: its machine has routes to ${routed}`;
+  const message = `no range of ${params.podNetwork} is left for node ${scope.self.name}${cause}`;
   scope.note({ type: 'Warning', reason: 'CIDRNotAvailable', message });
   throw new TroupeError('REFUSED', message);
 };
@@ -39,11 +42,11 @@ const claimCidr: PerformEffect = async (params: ClaimParams, scope) => {
  * before the Node object was deleted, since it knows which addresses it has given; those that no node has had; and last
  * those of nodes that are gone, unless there are pods in them: a machine does not hear at once that it is no node.
  */
-function* candidates({ avoid, machine }: ClaimParams, scope: EffectScope): Iterable<string> {
+function* candidates({ podNetwork, avoid, machine }: ClaimParams, scope: EffectScope): Iterable<string> {
   const own: string[] = [];
   const free: string[] = [];
   const left: { readonly cidr: string; readonly node: string }[] = [];
-  for (const cidr of rangesOf(POD_NETWORK, NODE_PREFIX)) {
+  for (const cidr of rangesOf(podNetwork, NODE_PREFIX)) {
     if (avoid.some((other) => overlaps(other, cidr))) continue;
     const seen = scope.view.get(keyOf(idOfRange(cidr)));
     const owner = seen && ownerIn(seen);

@@ -1,10 +1,11 @@
-// The ranges of a cluster's Services: settled by its first host, kept in the record of the cluster, and the same for
+// The ranges of a cluster's Services and pods: settled by its first host, kept in the cluster record, and the same for
 // every host from then on. A host that is told others is refused, since two that give from different ranges would each
 // refuse what the other gave. Pure.
 import { TroupeError } from '../../schemas/errors.ts';
-import { overlaps } from '../../schemas/ipv4-range.ts';
+import { networkOf, overlaps } from '../../schemas/ipv4-range.ts';
 import type { Settled } from '../kernel/cluster-record.ts';
-import { POD_NETWORK } from '../node/effects.ts';
+import type { ClusterNetworks } from '../kernel/node-desk.ts';
+import { NODE_PREFIX, POD_NETWORK } from '../node/effects.ts';
 import { addressPool, portPool } from './ranges.ts';
 
 export interface ServiceRanges {
@@ -12,12 +13,26 @@ export interface ServiceRanges {
   readonly network: string;
   /** The ports of nodes. Default `30000-32767`. */
   readonly nodePorts: string;
+  /** The addresses of pods; each node gets a /24 of it. Default `10.244.0.0/16`. */
+  readonly podNetwork?: string;
 }
 
 export const SERVICE_RANGES: ServiceRanges = { network: '10.96.0.0/16', nodePorts: '30000-32767' };
 
 /** By which flag each is said. */
-const FLAGS = { network: 'service-cluster-ip-range', nodePorts: 'service-node-port-range' } as const;
+const FLAGS = {
+  network: 'service-cluster-ip-range',
+  nodePorts: 'service-node-port-range',
+  podNetwork: 'cluster-cidr',
+} as const;
+/** Room for 4,096 nodes. Allocation scans every range of the network. */
+const SHORTEST_POD_PREFIX = 12;
+const RESERVED_NETWORKS = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'];
+
+/** The pod and Service networks, with defaults filled in. */
+export function networksOf({ podNetwork, network }: Partial<ServiceRanges> = {}): ClusterNetworks {
+  return { podNetwork: podNetwork ?? POD_NETWORK, serviceNetwork: network ?? SERVICE_RANGES.network };
+}
 
 /** What is to be settled where nothing is yet. Throws INVALID. */
 export function rangesToSettle(said: Partial<ServiceRanges> = {}): ServiceRanges {
@@ -31,26 +46,50 @@ export function settledRanges(
   said: Partial<ServiceRanges> = {},
 ): ServiceRanges {
   const ranges = services as ServiceRanges;
-  refuseOthers(ranges, checkedRanges(said), cluster);
+  refuseOthers({ podNetwork: POD_NETWORK, ...ranges }, checkedRanges(said), cluster);
   return ranges;
 }
 
 /** As they are written: `10.96.1.7/16` is `10.96.0.0/16`. Throws INVALID. */
-export function checkedRanges({ network, nodePorts }: Partial<ServiceRanges>): Partial<ServiceRanges> {
-  const checked: { network?: string; nodePorts?: string } = {};
-  if (network !== undefined) {
-    checked.network = addressPool(network).text;
-    if (overlaps(network, POD_NETWORK)) {
-      const why = `must not overlap ${POD_NETWORK}, the addresses of pods`;
-      throw new TroupeError('INVALID', `service network: Invalid value: "${network}": ${why}`);
-    }
+export function checkedRanges({
+  network,
+  nodePorts,
+  podNetwork,
+}: Partial<ServiceRanges>): Partial<ServiceRanges> {
+  const checked = {
+    ...(network !== undefined && { network: addressPool(network).text }),
+    ...(nodePorts !== undefined && { nodePorts: portPool(nodePorts).text }),
+    ...(podNetwork !== undefined && { podNetwork: checkedPodNetwork(podNetwork) }),
+  };
+  const { podNetwork: pods, serviceNetwork: services } = networksOf(checked);
+  if (!overlaps(pods, services)) return checked;
+  if (network === undefined)
+    throw invalid('pod', podNetwork!, `must not overlap ${services}, the addresses of services`);
+  throw invalid('service', network, `must not overlap ${pods}, the addresses of pods`);
+}
+
+/** Returns the network in canonical form. Throws INVALID. */
+export function checkedPodNetwork(text: string): string {
+  const prefix = Number(/^\d+\.\d+\.\d+\.\d+\/(\d\d)$/.exec(text)?.[1]);
+  const network = prefix >= SHORTEST_POD_PREFIX && prefix <= NODE_PREFIX ? networkOf(text) : undefined;
+  if (network === undefined) {
+    throw invalid(
+      'pod',
+      text,
+      `must be an IPv4 network with a prefix of ${SHORTEST_POD_PREFIX} to ${NODE_PREFIX} bits`,
+    );
   }
-  if (nodePorts !== undefined) checked.nodePorts = portPool(nodePorts).text;
-  return checked;
+  const reserved = RESERVED_NETWORKS.find((other) => overlaps(other, network));
+  if (reserved) throw invalid('pod', text, `must not overlap the reserved range ${reserved}`);
+  return network;
+}
+
+function invalid(kind: 'pod' | 'service', value: string, why: string): TroupeError {
+  return new TroupeError('INVALID', `${kind} network: Invalid value: "${value}": ${why}`);
 }
 
 function refuseOthers(settled: ServiceRanges, said: Partial<ServiceRanges>, cluster: string): void {
-  for (const field of ['network', 'nodePorts'] as const) {
+  for (const field of ['network', 'nodePorts', 'podNetwork'] as const) {
     const value = said[field];
     if (value === undefined || value === settled[field]) continue;
     const why = `cluster "${cluster}" has ${settled[field]}, settled when it began`;

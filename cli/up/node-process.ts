@@ -84,11 +84,11 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
       node: name,
     });
     if (!joined) return;
-    const { world, shards, refused } = joined;
+    const { world, shards, podNetwork, refused } = joined;
     const member = { role: 'node', name } as const;
     void keepCredential({ context, contextFile, member, bus: world.bus, clock, trace, signal: whileOn });
     const note = notesOf(world, cluster, name);
-    const node = await startPart({ ...options, place, world, cluster, shards, note });
+    const node = await startPart({ ...options, place, world, cluster, shards, podNetwork, note });
     // An agent that cannot start ends the process, and the supervisor begins anew.
     const failed = Promise.race([node.ready.then(() => untilAborted(signal)), refused]).catch(
       async (error: unknown) => {
@@ -121,6 +121,7 @@ interface PartOptions extends NodeProcessOptions {
   readonly world: World;
   readonly cluster: string;
   readonly shards: number;
+  readonly podNetwork: string;
   readonly note: Note;
 }
 
@@ -135,6 +136,7 @@ async function startPart(options: PartOptions): Promise<Part> {
     directory: place.node,
     criSocket: options.criSocket ?? plan.criSocket,
     nodeIp,
+    podNetwork: options.podNetwork,
     capacity: plan.capacity,
     registryMirrors: plan.registryMirrors,
     cluster,

@@ -2,11 +2,12 @@
 // what is wrong is said where it is typed and not in the log of a host.
 import type { Command } from 'commander';
 import { balancerPool } from '../../actors/service/balancer/pool.ts';
-import { checkedRanges, type ServiceRanges } from '../../actors/service/settled.ts';
+import { checkedPodNetwork, checkedRanges, type ServiceRanges } from '../../actors/service/settled.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { UsageError } from '../errors.ts';
 
 export interface ServiceFlags {
+  readonly clusterCidr?: string;
   readonly serviceClusterIpRange?: string;
   readonly serviceNodePortRange?: string;
   readonly loadBalancerPool?: string;
@@ -14,6 +15,10 @@ export interface ServiceFlags {
 
 export function declareServices(on: Command): Command {
   return on
+    .option(
+      '--cluster-cidr <network>',
+      'addresses of pods, fixed when the cluster is created (default: 10.244.0.0/16)',
+    )
     .option(
       '--service-cluster-ip-range <network>',
       'addresses of services, settled when the cluster begins (default: 10.96.0.0/16)',
@@ -31,9 +36,15 @@ export function declareServices(on: Command): Command {
 /** Undefined when none is given: what the cluster has. */
 export function servicesOf(flags: ServiceFlags, command: string): Partial<ServiceRanges> | undefined {
   const { serviceClusterIpRange: network, serviceNodePortRange: nodePorts } = flags;
-  if (network === undefined && nodePorts === undefined) return undefined;
+  const pods = checked('cluster-cidr', flags.clusterCidr, command, (text) =>
+    network === undefined ? checkedRanges({ podNetwork: text }) : { podNetwork: checkedPodNetwork(text) },
+  );
+  if (network === undefined && nodePorts === undefined && pods === undefined) return undefined;
   return {
-    ...checked('service-cluster-ip-range', network, command, (text) => checkedRanges({ network: text })),
+    ...pods,
+    ...checked('service-cluster-ip-range', network, command, (text) =>
+      checkedRanges({ ...pods, network: text }),
+    ),
     ...checked('service-node-port-range', nodePorts, command, (text) => checkedRanges({ nodePorts: text })),
   };
 }
@@ -49,6 +60,7 @@ export function loadBalancerPoolOf(flags: ServiceFlags, command: string): string
 export function serviceWords(flags: ServiceFlags): string[] {
   const { serviceClusterIpRange: network, serviceNodePortRange: nodePorts, loadBalancerPool } = flags;
   const words: string[] = [];
+  if (flags.clusterCidr !== undefined) words.push('--cluster-cidr', flags.clusterCidr);
   if (network !== undefined) words.push('--service-cluster-ip-range', network);
   if (nodePorts !== undefined) words.push('--service-node-port-range', nodePorts);
   if (loadBalancerPool !== undefined) words.push('--load-balancer-pool', loadBalancerPool);

@@ -309,7 +309,11 @@ test('a connection whose credential ends comes back with the one that was renewe
   await untilStatus(bus, 'connected');
   const subject = subjects.fromNode('n7').cluster('shape');
   const { data } = await bus.request(subject, text(''), { timeoutMs: 5_000 });
-  expect(JSON.parse(Buffer.from(data).toString())).toEqual({ cluster: CLUSTER, shards: 64 });
+  expect(JSON.parse(Buffer.from(data).toString())).toEqual({
+    cluster: CLUSTER,
+    shards: 64,
+    networks: { podNetwork: '10.244.0.0/16', serviceNetwork: '10.96.0.0/16' },
+  });
 }, 60_000);
 
 test('a user of the servers’ own account hears what they are, and cannot touch what they keep', async () => {

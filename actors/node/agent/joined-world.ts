@@ -3,12 +3,14 @@
 import { AwaitedBus } from '../../../messaging/awaited-bus.ts';
 import type { Clock, Store, World } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { ClusterShape } from '../../kernel/node-desk.ts';
+import { POD_NETWORK } from '../effects.ts';
 import { clusterShape } from './cluster-shape.ts';
 import type { Files } from './ports.ts';
 
 /** Longer than a host needs that is there. */
 const SOON_MS = 3_000;
-const FILE = 'cluster.json';
+export const SHAPE_FILE = 'cluster.json';
 
 export interface JoiningOptions extends Pick<World, 'clock' | 'random' | 'trace'> {
   /** The connection, however long it takes. */
@@ -23,6 +25,7 @@ export interface JoinedWorld {
   readonly world: World;
   /** The cluster's number of shards. */
   readonly shards: number;
+  readonly podNetwork: string;
   /** Never resolves; rejects when the connection cannot be, or the cluster is another than it was. */
   readonly refused: Promise<never>;
 }
@@ -34,20 +37,28 @@ export async function joinedWorld(options: JoiningOptions): Promise<JoinedWorld 
     connecting.then((one) => one.bus),
     clock,
   );
-  const known = await knownShards(files, cluster);
+  const stored = parseShape(new TextDecoder().decode(await files.read(SHAPE_FILE)));
+  const known = stored?.cluster === cluster ? stored : undefined;
   const asking = connecting.then(async (one) => {
-    const shape = await clusterShape({ bus: one.bus, clock }, cluster, node, signal);
-    if (shape && shape.shards !== known) await remember(files, cluster, shape.shards);
-    return shape?.shards;
+    const answer = await clusterShape({ bus: one.bus, clock }, cluster, node, signal);
+    const text = JSON.stringify({ ...answer, cluster });
+    if (answer && text !== JSON.stringify(known))
+      await files.write(SHAPE_FILE, new TextEncoder().encode(text));
+    return answer;
   });
-  const shards = known === undefined ? await asking : await soon(clock, asking, known);
-  if (shards === undefined || signal.aborted) return undefined;
-  const refused = asking.then(async (answered = shards) => {
-    if (answered === shards) return new Promise<never>(() => {});
-    throw new TroupeError('CONFLICT', `cluster "${cluster}" has ${answered} shards by now, not ${shards}`);
+  const shape = known === undefined ? await asking : await soon(clock, asking, known);
+  if (shape === undefined || signal.aborted) return undefined;
+  const { shards } = shape;
+  const podNetwork = podNetworkOf(shape);
+  const refused = asking.then(async (answer = shape) => {
+    const changed = (what: string) => new TroupeError('CONFLICT', `cluster "${cluster}" has ${what}`);
+    if (answer.shards !== shards) throw changed(`${answer.shards} shards by now, not ${shards}`);
+    if (podNetworkOf(answer) !== podNetwork)
+      throw changed(`the pod network ${podNetworkOf(answer)}, not ${podNetwork}`);
+    return new Promise<never>(() => {});
   });
   refused.catch(() => {});
-  return { world: { clock, random, trace, bus, store: awaited(connecting) }, shards, refused };
+  return { world: { clock, random, trace, bus, store: awaited(connecting) }, shards, podNetwork, refused };
 }
 
 /** What is asked for, or else what is known already. */
@@ -70,16 +81,16 @@ function awaited(connecting: JoiningOptions['connecting']): Store {
   };
 }
 
-async function knownShards(files: Files, cluster: string): Promise<number | undefined> {
-  const content = await files.read(FILE);
+/** Parses {@link SHAPE_FILE}; undefined if it is missing or damaged. */
+export function parseShape(text = ''): ClusterShape | undefined {
   try {
-    const known = JSON.parse(new TextDecoder().decode(content)) as { cluster?: unknown; shards?: unknown };
-    return known.cluster === cluster && Number.isSafeInteger(known.shards) ? Number(known.shards) : undefined;
+    const shape = JSON.parse(text) as ClusterShape;
+    return Number.isSafeInteger(shape.shards) ? shape : undefined;
   } catch {
     return undefined;
   }
 }
 
-function remember(files: Files, cluster: string, shards: number): Promise<void> {
-  return files.write(FILE, new TextEncoder().encode(JSON.stringify({ cluster, shards })));
+function podNetworkOf({ networks }: ClusterShape): string {
+  return networks?.podNetwork ?? POD_NETWORK;
 }

@@ -80,12 +80,17 @@ export interface OwnRoutes {
   readonly metric: number;
 }
 
+/** VPN clients replace the default route with a few very wide ones, such as 0.0.0.0/1 and 128.0.0.0/1. */
+export function isDefaultRoute(destination: string): boolean {
+  return destination === 'default' || /\/[0-7]$/.test(destination);
+}
+
 /** Prefixes in CIDR notation; a single address is `/32`. */
 export function routedCidrs(routes: readonly Route[], own?: OwnRoutes): string[] {
   const prefixes = routes
     .filter(({ dev, metric }) => !(own?.links.includes(dev ?? '') || (own && metric === own.metric)))
     .map(({ dst }) => dst ?? '')
-    .filter((dst) => /^\d+\.\d+\.\d+\.\d+(\/\d+)?$/.test(dst) && dst !== '0.0.0.0/0')
+    .filter((dst) => /^\d+\.\d+\.\d+\.\d+(\/\d+)?$/.test(dst) && !isDefaultRoute(dst))
     .map((dst) => (dst.includes('/') ? dst : `${dst}/32`));
   return [...new Set(prefixes)];
 }

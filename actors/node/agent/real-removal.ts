@@ -12,6 +12,7 @@ import { containerdPaths } from './runtime/containerd-config.ts';
 import { removeContainerd } from './runtime/containerd-removal.ts';
 import { connectCri } from './runtime/cri.ts';
 import type { Container } from './runtime/shapes.ts';
+import { systemdCgroups } from './runtime/systemd-cgroups.ts';
 import { LABEL } from './scope.ts';
 import { madeVolumes, openStorage } from './storage/real.ts';
 import { freeDevices } from './storage/real-images.ts';
@@ -64,6 +65,7 @@ export async function removeRealNode(options: RemovalOptions): Promise<void> {
   }
   await removeForeignPods(criSocket, options);
   await removeCgroup(cgroupRoot);
+  await systemdCgroups().remove(cgroupRoot);
   await removeMounts(options);
 }
 

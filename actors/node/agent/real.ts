@@ -35,11 +35,12 @@ import { type RealNodePlace, realNodePaths } from './real-removal.ts';
 import { machineDns } from './real-resolver.ts';
 import { boundPods, type Reserved, reservedProblem } from './reserved.ts';
 import { type Containerd, startContainerd } from './runtime/containerd.ts';
-import { connectCri } from './runtime/cri.ts';
+import { cgroupDriverOf, connectCri } from './runtime/cri.ts';
 import { endingLostSandboxes } from './runtime/lost-sandboxes.ts';
 import { podCgroups } from './runtime/pod-cgroups.ts';
 import type { Runtime } from './runtime/port.ts';
 import { endStrayShims } from './runtime/stray-shims.ts';
+import { inSlices, systemdCgroups } from './runtime/systemd-cgroups.ts';
 import type { Note } from './scope.ts';
 import { openStorage } from './storage/real.ts';
 import { realRequests } from './subjects/real.ts';
@@ -55,6 +56,8 @@ export interface RealNodeOptions extends RealNodePlace {
   readonly world: World;
   /** The cluster's number of shards. */
   readonly shards: number;
+  /** The cluster's pod network. Default: `10.244.0.0/16`. */
+  readonly podNetwork?: string;
   /** Shown as the kubelet's version. */
   readonly version: string;
   /** Which of the machine's addresses is its InternalIP; default: that of the default route. */
@@ -103,14 +106,12 @@ async function startUntil(ending: AbortController, options: RealNodeOptions): Pr
   const containerd = criSocket === undefined ? await keptContainerd(options, signal) : undefined;
   signal.addEventListener('abort', () => containerd?.release());
   const socket = containerd?.socket ?? criSocket!;
-  const cri = connectCri({ socket, clock });
-  const runtime = containerd ? endingLostSandboxes(cri, socket) : cri;
+  const { runtime, cgroups } = await openRuntime(socket, options);
   signal.addEventListener('abort', () => runtime.close());
   if (containerd) void endStrayShims({ runtime, socket, clock, signal, log: logOf(world) });
   const facts = await factsOf(options);
   const imagePath = async () => (await runtime.imageFsInfo())[0]?.mountpoint;
   const levels = realLevels({ nodePath: paths.files, imagePath });
-  const cgroups = podCgroups();
   const capacity = await roomOn({ facts, levels, cgroups, cgroupRoot, reserved: options.reserved });
   const network = networkOf(options, facts);
   const led = network && (await leading(network, facts, options, signal));
@@ -142,7 +143,7 @@ async function startUntil(ending: AbortController, options: RealNodeOptions): Pr
     ],
     info: { ...facts.info, kubeletVersion: options.version, kubeProxyVersion: led?.leader ?? '' },
     identity: identityOf(facts, bridge),
-    avoidCidrs: await foreignCidrs(bridge),
+    avoidCidrs: network ? await foreignCidrs(bridge) : [],
     ...(led?.parts ?? { routes: NO_ROUTES }),
     onPodCIDR: async (podCIDR) => {
       await network?.open(podCIDR);
@@ -160,6 +161,18 @@ async function startUntil(ending: AbortController, options: RealNodeOptions): Pr
   };
 }
 
+/** A private containerd always uses the cgroupfs driver; an existing runtime is asked for its driver. */
+async function openRuntime(
+  socket: string,
+  { criSocket, world: { clock } }: RealNodeOptions,
+): Promise<{ runtime: Runtime; cgroups: Cgroups }> {
+  const isPrivate = criSocket === undefined;
+  const driver = isPrivate ? 'cgroupfs' : await cgroupDriverOf({ socket, clock });
+  const cri = connectCri({ socket, clock });
+  if (driver === 'systemd') return { runtime: inSlices(cri), cgroups: systemdCgroups() };
+  return { runtime: isPrivate ? endingLostSandboxes(cri, socket) : cri, cgroups: podCgroups() };
+}
+
 /** What the agent has on the machine's disk. */
 async function openDisk({ directory, criSocket, world: { clock, trace } }: RealNodeOptions) {
   const paths = realNodePaths(directory);
@@ -172,21 +185,27 @@ async function openDisk({ directory, criSocket, world: { clock, trace } }: RealN
 
 /** Undefined: an existing containerd has a network of its own. */
 function networkOf(
-  { criSocket, directory, bridge, cluster }: RealNodeOptions,
+  { criSocket, directory, bridge, cluster, podNetwork }: RealNodeOptions,
   { address }: MachineFacts,
 ): RealPodNetwork | undefined {
   if (criSocket !== undefined) return undefined;
-  return new RealPodNetwork({ directory: realNodePaths(directory).cni, bridge, cluster, address });
+  return new RealPodNetwork({
+    directory: realNodePaths(directory).cni,
+    bridge,
+    cluster,
+    address,
+    podNetwork,
+  });
 }
 
 /** Without a network of ours no address is the node's and its pods' alone, and packets are led by whoever made it. */
 async function leading(
   network: RealPodNetwork,
   { address }: MachineFacts,
-  { world, directory, bridge, cluster, proxy }: RealNodeOptions,
+  { world, directory, bridge, cluster, proxy, podNetwork }: RealNodeOptions,
   signal: AbortSignal,
 ) {
-  const { rules, leader, isAsAsked } = await packetRules({ bridge, directory, ...proxy });
+  const { rules, leader, isAsAsked } = await packetRules({ bridge, directory, podNetwork, ...proxy });
   const { clock, trace } = world;
   trace.log(isAsAsked ? 'info' : 'warn', `Services are led by ${leader}`);
   refuseWhereLeft({ directory: realNodePaths(directory).cni, bridge, clock, trace, signal }).catch((error) =>

@@ -2,7 +2,7 @@
 // restarted while NATS is away; and which machine it is to the cluster.
 import type { Files } from './ports.ts';
 
-const NODE_FILE = 'node.json';
+export const NODE_FILE = 'node.json';
 
 export interface RememberedNode {
   readonly podCIDR?: string;

@@ -282,7 +282,11 @@ test('news of a pod is passed on from the node that has it, and from no other', 
 });
 
 test('a node learns the shape of its cluster from any host', async () => {
-  expect(await scene.say(subjects.fromNode('n1').cluster('shape'))).toEqual({ cluster: 'spec', shards: 64 });
+  expect(await scene.say(subjects.fromNode('n1').cluster('shape'))).toEqual({
+    cluster: 'spec',
+    shards: 64,
+    networks: { podNetwork: '10.244.0.0/16', serviceNetwork: '10.96.0.0/16' },
+  });
   expect(await scene.say(subjects.fromNode('n1').cluster('guess'))).toMatchObject({ code: 405 });
 });
 

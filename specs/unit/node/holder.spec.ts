@@ -1,7 +1,7 @@
 // Who holds a node's name: the first machine, until it is not heard any more; what users are told of it; and that an
 // epoch only grows.
 import { type Step, Stepper } from '../../../actors/kernel/step.ts';
-import { Node } from '../../../actors/node/actor.ts';
+import { nodeActor } from '../../../actors/node/actor.ts';
 import { CONTEST_MS, isContested } from '../../../actors/node/holder.ts';
 import { type NodeContext, nodeMachine } from '../../../actors/node/machine.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
@@ -9,6 +9,7 @@ import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 
+const Node = nodeActor('10.244.0.0/16');
 const stepper = new Stepper(nodeMachine);
 const object = { apiVersion: 'v1', kind: 'Node', metadata: { name: 'n1', uid: 'u' }, spec: {} };
 const claim = (machine: string, at: number, boot = 'b1') => ({

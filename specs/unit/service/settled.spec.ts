@@ -30,6 +30,10 @@ test('a host that says nothing gives from what the first one said, also after al
 
 test.each([
   [
+    { podNetwork: '172.28.0.0/16' },
+    'cluster-cidr: Invalid value: "172.28.0.0/16": cluster "spec" has 10.244.0.0/16',
+  ],
+  [
     { network: '10.96.0.0/16' },
     'service-cluster-ip-range: Invalid value: "10.96.0.0/16": cluster "spec" has 10.97.0.0/28',
   ],
@@ -73,9 +77,25 @@ test.each([
     '"x" for "--service-cluster-ip-range" flag: must be an IPv4 network with a prefix',
   ],
   [{ serviceClusterIpRange: '10.244.0.0/20' }, 'flag: must not overlap 10.244.0.0/16, the addresses of pods'],
+  [
+    { clusterCidr: '172.28.0.0/25' },
+    '"--cluster-cidr" flag: must be an IPv4 network with a prefix of 12 to 24',
+  ],
+  [{ clusterCidr: '172..0.0/16' }, 'must be an IPv4 network'],
+  [{ clusterCidr: '127.1.0.0/16' }, 'must not overlap the reserved range 127.0.0.0/8'],
+  [{ clusterCidr: '10.96.0.0/12' }, '"--cluster-cidr" flag: must not overlap 10.96.0.0/16'],
+  [
+    { clusterCidr: '172.28.0.0/16', serviceClusterIpRange: '172.28.4.0/24' },
+    'must not overlap 172.28.0.0/16',
+  ],
   [{ serviceNodePortRange: '9-8' }, '"9-8" for "--service-node-port-range" flag: must be two ports'],
 ])('%j is refused', (flags, expected) => {
   expect(() => servicesOf(flags, 'up')).toThrow(expected);
+});
+
+test('pods and Services can each take the default range of the other', () => {
+  const flags = { clusterCidr: '10.96.0.1/16', serviceClusterIpRange: '10.244.0.0/16' };
+  expect(servicesOf(flags, 'up')).toEqual({ podNetwork: '10.96.0.0/16', network: '10.244.0.0/16' });
 });
 
 test('nothing wanted is nothing to check', () => {

@@ -8,6 +8,8 @@ export interface KernelRoute {
   readonly dst: string;
   readonly gateway?: string;
   readonly dev?: string;
+  /** Absent for the main table. */
+  readonly table?: string;
   readonly protocol?: string;
   readonly metric?: number;
 }
@@ -25,11 +27,12 @@ export function foreignRoutes(
   // Another node of this machine has the same ways as we.
   const isOurWay = ({ dst, gateway }: KernelRoute) =>
     routes.some((own) => own.metric === metric && own.dst === dst && own.gateway === gateway);
-  return routes.filter((route) => isFirst(route) && !isOurWay(route)).map(textOf);
+  return routes.filter((route) => isFirst(route) && !isOurWay(route)).map(routeText);
 }
 
-function textOf({ type, dst, gateway, dev, protocol, metric }: KernelRoute): string {
-  const named = { via: gateway, dev, proto: protocol, metric };
+/** The route as `ip route` prints it. */
+export function routeText({ type, dst, gateway, dev, table, protocol, metric }: KernelRoute): string {
+  const named = { via: gateway, dev, table, proto: protocol, metric };
   const words = Object.entries(named).flatMap(([name, value]) => (value === undefined ? [] : [name, value]));
   return [...(type === undefined ? [] : [type]), dst, ...words].join(' ');
 }

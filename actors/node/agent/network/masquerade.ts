@@ -18,10 +18,12 @@ export interface MasqueradeOptions {
 export class Masquerade {
   private readonly bridge: string;
   private readonly run: Run;
+  private readonly podNetwork: string;
   /** What the kernel has, as nft lists it since it was written; undefined: it is to be written. */
   private known: { readonly podCIDR: string; readonly listing: string } | undefined;
 
-  constructor(bridge: string, run: Run = runProgram) {
+  constructor(bridge: string, run: Run = runProgram, podNetwork: string = POD_NETWORK) {
+    this.podNetwork = podNetwork;
     this.bridge = bridge;
     this.run = run;
   }
@@ -29,7 +31,7 @@ export class Masquerade {
   /** Writes the table anew, in one transaction, if it is not there as it should be. Errors: `SETUP`. */
   async keep(podCIDR: string): Promise<void> {
     if (this.known?.podCIDR === podCIDR) return;
-    const text = masqueradeTable({ bridge: this.bridge, podCIDR, podNetwork: POD_NETWORK });
+    const text = masqueradeTable({ bridge: this.bridge, podCIDR, podNetwork: this.podNetwork });
     const { exitCode, stderr } = await this.run('nft', ['-f', '-'], text);
     if (exitCode !== 0) {
       throw new TroupeError('SETUP', `nftables cannot translate the pods' addresses: ${stderr.trim()}`);

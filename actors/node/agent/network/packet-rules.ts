@@ -21,6 +21,8 @@ export interface ProxyChoice {
 
 export interface PacketRulesOptions extends ProxyChoice {
   readonly bridge: string;
+  /** The cluster's pod network. Default: `10.244.0.0/16`. */
+  readonly podNetwork?: string;
   /** The node's own. */
   readonly directory?: string;
   /** Default: in the network namespace of this process. */
@@ -37,19 +39,19 @@ export interface ChosenRules {
 
 /** Errors: `SETUP` when ip_vs is asked for by name and cannot be. */
 export async function packetRules(options: PacketRulesOptions): Promise<ChosenRules> {
-  const { bridge, directory, mode = 'auto', scheduler = 'rr', run = runProgram } = options;
+  const { bridge, directory, podNetwork, mode = 'auto', scheduler = 'rr', run = runProgram } = options;
   const kernel = new IpvsKernel(bridge, run);
   const isAsked = mode === 'ipvs' || options.scheduler !== undefined;
   const lack = mode === 'nftables' ? undefined : await kernel.claim({ isShared: isAsked });
   if (mode !== 'nftables' && !lack) {
-    const rules = new IpvsPacketRules({ bridge, scheduler, run });
+    const rules = new IpvsPacketRules({ bridge, podNetwork, scheduler, run });
     return { rules, leader: `ip_vs (${scheduler})`, isAsAsked: true };
   }
   // An earlier agent may have led them by it.
   await kernel.remove();
   if (mode === 'ipvs') throw lackError(lack!);
   return {
-    rules: new RealPacketRules({ bridge, directory, run }),
+    rules: new RealPacketRules({ bridge, podNetwork, directory, run }),
     leader: lack ? `nftables (${lack.found})` : 'nftables',
     isAsAsked: options.scheduler === undefined,
   };

@@ -155,7 +155,7 @@ export class Peers {
     const problems: string[] = [];
     try {
       const segments = await routes.segments();
-      const wanted = routesWanted(nodes, { node, address, segments });
+      const wanted = routesWanted(nodes, { node, address, segments, podNetwork: routes.podNetwork });
       await routes.keep(this.own, wanted);
       const foreign = await routes.foreign(wanted.map(({ podCIDR }) => podCIDR));
       if (foreign.length > 0) problems.push(`packets take foreign routes: ${foreign.join(', ')}`);

@@ -1,5 +1,6 @@
 // The pod network of one node on this machine: bridge, CNI configuration, masquerading, and the routes to
 // the pods of other nodes, put together. Packets of pods are made small enough for the ways that there are.
+import { runProgram } from '../runtime/programs.ts';
 import { makeBridge } from './bridge.ts';
 import { removeCni, writeCni } from './cni.ts';
 import { IpvsKernel } from './ipvs/kernel.ts';
@@ -20,11 +21,14 @@ export interface NetworkPlace {
 
 export interface PodNetworkOptions extends NetworkPlace {
   readonly cluster: string;
+  /** The cluster's pod network. Default: `10.244.0.0/16`. */
+  readonly podNetwork?: string;
   /** The machine's InternalIP. */
   readonly address: string;
 }
 
 export class RealPodNetwork implements PodRoutes {
+  readonly podNetwork: string | undefined;
   private readonly options: PodNetworkOptions;
   readonly masquerade: Masquerade;
   private readonly routes: RealPodRoutes;
@@ -34,7 +38,8 @@ export class RealPodNetwork implements PodRoutes {
 
   constructor(options: PodNetworkOptions) {
     this.options = options;
-    this.masquerade = new Masquerade(options.bridge);
+    this.masquerade = new Masquerade(options.bridge, runProgram, options.podNetwork);
+    this.podNetwork = options.podNetwork;
     this.routes = new RealPodRoutes(options);
   }
 

@@ -19,6 +19,8 @@ export type Run = (program: string, args: readonly string[], input?: string) => 
 
 export interface RealRoutesOptions {
   readonly cluster: string;
+  /** The cluster's pod network. Default: `10.244.0.0/16`. */
+  readonly podNetwork?: string;
   /** The node's bridge, from whose name all others follow. */
   readonly bridge: string;
   /** The machine's InternalIP. */
@@ -81,7 +83,7 @@ export class RealPodRoutes implements PodRoutes {
   }
 
   async foreign(ranges: readonly string[]): Promise<string[]> {
-    const within = ['table', 'main', 'root', POD_NETWORK];
+    const within = ['table', 'main', 'root', this.options.podNetwork ?? POD_NETWORK];
     const all = await this.read<KernelRoute>('ip', '-4', 'route', 'show', ...within);
     return foreignRoutes(all, ranges, this.metric);
   }

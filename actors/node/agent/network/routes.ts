@@ -21,6 +21,8 @@ export interface PodRoute {
  * put there is never changed.
  */
 export interface PodRoutes {
+  /** The cluster's pod network. Default: `10.244.0.0/16`. */
+  readonly podNetwork?: string;
   /** Networks that this machine reaches without a router, as CIDR. */
   segments(): Promise<string[]>;
   /**
@@ -43,6 +45,8 @@ export const NO_ROUTES: PodRoutes = {
 };
 
 export interface RoutesFrom {
+  /** The cluster's pod network. Default: `10.244.0.0/16`. */
+  readonly podNetwork?: string;
   /** This machine's node. */
   readonly node: string;
   /** Its InternalIP. */
@@ -62,7 +66,7 @@ export function routesWanted(nodes: readonly Node[], self: RoutesFrom): PodRoute
     const podCIDR = node.spec?.podCIDR ?? '';
     const via = addressOf(node);
     if (node.metadata.name === self.node || via === undefined || via === self.address) continue;
-    if (!isPodRange(podCIDR) || taken.some((other) => overlaps(other, podCIDR))) continue;
+    if (!isPodRange(podCIDR, self.podNetwork) || taken.some((other) => overlaps(other, podCIDR))) continue;
     taken.push(podCIDR);
     const isNear = self.segments.some((segment) => contains(segment, `${via}/32`));
     routes.push({ podCIDR, via, how: isNear ? 'direct' : 'vxlan' });
@@ -96,6 +100,6 @@ function addressOf({ status }: Node): string | undefined {
   return networkOf(`${address}/32`) === `${address}/32` ? address : undefined;
 }
 
-function isPodRange(cidr: string): boolean {
-  return networkOf(cidr) === cidr && contains(POD_NETWORK, cidr);
+function isPodRange(cidr: string, podNetwork: string = POD_NETWORK): boolean {
+  return networkOf(cidr) === cidr && contains(podNetwork, cidr);
 }

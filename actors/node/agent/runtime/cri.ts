@@ -14,6 +14,7 @@ import { loadSync, type MessageTypeDefinition, type PackageDefinition } from '@g
 import { sharedEnding } from '../../../../messaging/ending.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { ownFile } from '../../../../messaging/system/index.ts';
+import { TroupeError } from '../../../../schemas/errors.ts';
 import type { ContentCalls } from './containerd-progress.ts';
 import { type Call, DEADLINE_MS, ifThere } from './cri-call.ts';
 import { type GrpcFailure, runtimeError } from './cri-errors.ts';
@@ -43,15 +44,7 @@ export interface CriOptions {
  */
 export function connectCri(options: CriOptions): Runtime {
   const stubs = openStubs(options.socket);
-  const call: Call = (name, request, bound = {}) => {
-    const deadline = options.clock.now() + (bound.deadlineMs ?? DEADLINE_MS.work);
-    const stub = name in stubs.image ? stubs.image : stubs.runtime;
-    return new Promise((resolve, reject) => {
-      stub[name](request, { deadline }, (failure: GrpcFailure | null, answer: shapes.Wire) =>
-        failure ? reject(runtimeError(name, failure, bound.secrets)) : resolve(answer),
-      );
-    });
-  };
+  const call = callOn(stubs, options.clock);
   const closing = sharedEnding();
   return {
     ...generalCalls(call),
@@ -65,6 +58,38 @@ export function connectCri(options: CriOptions): Runtime {
       closing.abort();
       for (const stub of stubs.all) stub.close();
     },
+  };
+}
+
+/** Asks a runtime for its cgroup driver. Errors: `SETUP` if it does not answer. */
+export async function cgroupDriverOf({ socket, clock }: CriOptions): Promise<'systemd' | 'cgroupfs'> {
+  const stubs = openStubs(socket);
+  const call = callOn(stubs, clock);
+  const bound = { deadlineMs: DEADLINE_MS.read };
+  try {
+    // containerd 1.x has no RuntimeConfig call, but includes its configuration in the verbose status.
+    const { info } = await call('Status', { verbose: true }, bound);
+    const config = await call('RuntimeConfig', {}, bound).catch(() => undefined);
+    if (config?.linux) return config.linux.cgroupDriver === 'SYSTEMD' ? 'systemd' : 'cgroupfs';
+    const { runtimes, defaultRuntimeName } = JSON.parse(info?.config ?? '{}').containerd ?? {};
+    return runtimes?.[defaultRuntimeName]?.options?.SystemdCgroup ? 'systemd' : 'cgroupfs';
+  } catch (cause) {
+    const message = `cannot query the container runtime at ${socket}: ${(cause as Error).message}`;
+    throw new TroupeError('SETUP', message, { cause });
+  } finally {
+    for (const stub of stubs.all) stub.close();
+  }
+}
+
+function callOn(stubs: ReturnType<typeof openStubs>, clock: Clock): Call {
+  return (name, request, bound = {}) => {
+    const deadline = clock.now() + (bound.deadlineMs ?? DEADLINE_MS.work);
+    const stub = name in stubs.image ? stubs.image : stubs.runtime;
+    return new Promise((resolve, reject) => {
+      stub[name](request, { deadline }, (failure: GrpcFailure | null, answer: shapes.Wire) =>
+        failure ? reject(runtimeError(name, failure, bound.secrets)) : resolve(answer),
+      );
+    });
   };
 }
 

@@ -7,7 +7,7 @@ import type { CgroupBounds, Cgroups } from '../ports.ts';
 import { groupPath } from './cgroup-path.ts';
 import { CGROUP_ROOT, removeCgroup } from './cgroups.ts';
 
-const PERIOD_MICROS = 100_000;
+export const PERIOD_MICROS = 100_000;
 const CONTROLLERS = ['cpu', 'memory', 'pids'] as const;
 type Controller = (typeof CONTROLLERS)[number];
 /** Version 1 says "no limit" with the largest number of pages that fits. */
@@ -106,7 +106,7 @@ async function unifiedBounds(folder: string): Promise<CgroupBounds | undefined> 
 }
 
 /** Shares of 2 to 262,144 as weights of 1 to 10,000, as every runtime does. */
-function weightOf(shares: number): number {
+export function weightOf(shares: number): number {
   return 1 + Math.floor(((shares - 2) * 9_999) / 262_142);
 }
 

@@ -18,6 +18,8 @@ import { addressesOf, ledOverUdp, type Scheduler, type Virtuals, virtualsOf } fr
 export interface IpvsRulesOptions {
   /** The node's bridge, from whose name all others follow. */
   readonly bridge: string;
+  /** The cluster's pod network. Default: `10.244.0.0/16`. */
+  readonly podNetwork?: string;
   readonly scheduler: Scheduler;
   /** Default: in the network namespace of this process. */
   readonly run?: Run;
@@ -43,7 +45,7 @@ export class IpvsPacketRules implements PacketRules {
   constructor(options: IpvsRulesOptions) {
     this.options = options;
     this.kernel = new IpvsKernel(options.bridge, options.run);
-    this.flows = new Flows(options.run ?? runProgram);
+    this.flows = new Flows(options.run ?? runProgram, options.podNetwork);
   }
 
   async keep(own: string, routes: PortRoutes): Promise<readonly string[]> {
@@ -61,7 +63,7 @@ export class IpvsPacketRules implements PacketRules {
     const addresses = addressesOf(routes, virtuals, node);
     const place = {
       bridge: this.options.bridge,
-      podNetwork: POD_NETWORK,
+      podNetwork: this.options.podNetwork ?? POD_NETWORK,
       own,
       seesBridged: this.seesBridged,
     };

@@ -21,6 +21,8 @@ export interface Stale {
 }
 
 export interface Change {
+  /** The cluster's pod network. Default: `10.244.0.0/16`. */
+  readonly podNetwork?: string;
   readonly before: Places;
   readonly now: Places;
   /** The node's own addresses. */
@@ -52,7 +54,10 @@ function isLedAlike(place: string, before: Places, now: Places): boolean {
   return before.has(place) === now.has(place) && before.get(place) === now.get(place);
 }
 
-export function staleFlows(listing: string, { before, now, node }: Change): Stale[] {
+export function staleFlows(
+  listing: string,
+  { before, now, node, podNetwork = POD_NETWORK }: Change,
+): Stale[] {
   const stale = new Map<string, Stale>();
   for (const line of listing.split('\n')) {
     const [, from = '', to = '', port = '', answerer = '', answeredAt = ''] = FLOW.exec(line) ?? [];
@@ -65,7 +70,7 @@ export function staleFlows(listing: string, { before, now, node }: Change): Stal
     // is older than the node port, and as long as its client sends it is not led.
     const mayBeLed = answerer !== to || (route !== undefined && (isAddress || line.includes(UNREPLIED)));
     if (!mayBeLed) continue;
-    const isOwn = from === to || node.includes(from) || contains(POD_NETWORK, `${from}/32`);
+    const isOwn = from === to || node.includes(from) || contains(podNetwork, `${from}/32`);
     const targets = route ? targetsAt(route, address, isOwn) : [];
     if (targets.some(({ ip, port: at }) => ip === answerer && at === Number(answeredAt))) continue;
     // With one that has to stay on the node, the cluster's own flows to the same pod are led anew, too.

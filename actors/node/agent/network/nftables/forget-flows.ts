@@ -10,9 +10,11 @@ const NO_CONNTRACK =
 
 export class Flows {
   private readonly run: Run;
+  private readonly podNetwork: string | undefined;
   private led: Places | undefined;
 
-  constructor(run: Run) {
+  constructor(run: Run, podNetwork?: string) {
+    this.podNetwork = podNetwork;
     this.run = run;
   }
 
@@ -23,14 +25,14 @@ export class Flows {
 
   /** From now on packets are led this way. Resolves to what could not be done: they are led all the same. */
   async follow(routes: PortRoutes): Promise<string[]> {
-    const { led: before = new Map(), run } = this;
+    const { led: before = new Map(), run, podNetwork } = this;
     const now = placesOf(routes);
     this.led = now;
     if (!mayLeaveFlows(before, now)) return [];
     const { exitCode, stdout } = await run('conntrack', ['-L', '-p', 'udp']);
     if (exitCode === 127) return [NO_CONNTRACK];
     const { node } = addressesFrom((await run('ip', ['-j', '-4', 'address', 'show'])).stdout, '');
-    for (const { to, port, answerer } of staleFlows(stdout, { before, now, node })) {
+    for (const { to, port, answerer } of staleFlows(stdout, { before, now, node, podNetwork })) {
       const which = ['--orig-dst', to, '--orig-port-dst', String(port), '--reply-src', answerer];
       // That there is none left is no failure.
       await run('conntrack', ['-D', '-p', 'udp', ...which]);

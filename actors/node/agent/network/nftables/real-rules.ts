@@ -25,6 +25,8 @@ const MOST_REFUSED = 2;
 export interface RealRulesOptions {
   /** The node's bridge, from whose name that of the table follows. */
   readonly bridge: string;
+  /** The cluster's pod network. Default: `10.244.0.0/16`. */
+  readonly podNetwork?: string;
   /** For rules that are too many to be written to a pipe at once. Default: they are written to it in parts. */
   readonly directory?: string;
   /** Default: in the network namespace of this process. */
@@ -35,7 +37,7 @@ export class RealPacketRules implements PacketRules {
   private readonly options: RealRulesOptions;
   private readonly run: Run;
   private readonly table: string;
-  private place: Place = { podNetwork: POD_NETWORK, own: '' };
+  private place: Place;
   private frame: FrameOptions | undefined;
   /** What the kernel has; undefined: it is to be asked. */
   private known: Content | undefined;
@@ -45,7 +47,8 @@ export class RealPacketRules implements PacketRules {
   constructor(options: RealRulesOptions) {
     this.options = options;
     this.run = options.run ?? runProgram;
-    this.flows = new Flows(this.run);
+    this.flows = new Flows(this.run, options.podNetwork);
+    this.place = { podNetwork: options.podNetwork ?? POD_NETWORK, own: '' };
     this.table = tableOf(options.bridge);
   }
 
@@ -75,7 +78,7 @@ export class RealPacketRules implements PacketRules {
     if (this.frame?.own === own) return this.frame;
     const { stdout } = await this.run('cat', [SEES_BRIDGED]);
     const { bridge } = this.options;
-    this.place = { podNetwork: POD_NETWORK, own };
+    this.place = { ...this.place, own };
     this.known = undefined;
     this.frame = { table: this.table, bridge, own, seesBridged: stdout.trim() === '1' };
     return this.frame;
