@@ -2,10 +2,12 @@
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
 import { alignTabs } from '../print/tabs.ts';
+import { placeOf, readPlan } from '../up/place.ts';
 import type { Check, Probe } from './check.ts';
 import { leftoverChecks } from './leftovers.ts';
 import { machineChecks } from './machine-checks.ts';
 import { type NatsInput, natsChecks } from './nats-checks.ts';
+import { nodeChecks } from './preflight.ts';
 import { socketCheck } from './socket-check.ts';
 
 const WORDS = { ok: 'ok', warning: 'WARNING', missing: 'MISSING' } as const;
@@ -15,6 +17,7 @@ export async function examine(probe: Probe, input: NatsInput): Promise<Check[]> 
   const machine = { nodeVersion: process.version, uid: process.getuid?.(), directory };
   return [
     ...(await machineChecks(probe, machine)),
+    ...(await nodeChecks(probe, directory, readPlan(placeOf(directory)) ?? {}, input.clock)),
     await socketCheck(directory),
     ...(await natsChecks(probe, input)),
     ...(await leftoverChecks(probe, [dirname(directory), tmpdir()])),

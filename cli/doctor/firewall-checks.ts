@@ -34,39 +34,39 @@ interface Dropping {
 }
 
 /** None where nobody tells: without nftables, or without rights. */
-export async function firewallChecks(probe: Probe): Promise<Check[]> {
+export async function firewallChecks(probe: Probe, podNetwork: string = POD_NETWORK): Promise<Check[]> {
   const { exitCode, stdout } = await probe.run('nft', ['-j', 'list', 'chains']);
   const isTold = exitCode === 0;
   const dropping = [...(isTold ? await shown(probe, stdout) : []), ...(await legacy(probe))];
-  const warnings = dropping.flatMap((chain) => checkOf(chain) ?? []);
+  const warnings = dropping.flatMap((chain) => checkOf(chain, podNetwork) ?? []);
   if (warnings.length > 0 || !isTold) return warnings;
   return [ok('firewall', 'no policy drops packets of pods')];
 }
 
-function checkOf({ table, name, hook, rules }: Dropping): Check | undefined {
+function checkOf({ table, name, hook, rules }: Dropping, podNetwork: string): Check | undefined {
   const { ends, lost } = NEEDS[hook]!;
-  const lacking = ends.filter((end) => !accepts(rules, name, end));
+  const lacking = ends.filter((end) => !accepts(rules, name, end, podNetwork));
   if (lacking.length === 0) return undefined;
   const isUfw = rules.some(({ chain }) => chain.startsWith('ufw-'));
   const cures = lacking.map((end) => {
     const isFrom = end === 'saddr';
-    if (isUfw) return `ufw ${hook === 'input' ? '' : 'route '}allow ${isFrom ? 'from' : 'to'} ${POD_NETWORK}`;
-    if (table === LEGACY) return `${LEGACY} -I ${name} ${isFrom ? '-s' : '-d'} ${POD_NETWORK} -j ACCEPT`;
-    return `nft insert rule ${table} ${name} ip ${end} ${POD_NETWORK} accept`;
+    if (isUfw) return `ufw ${hook === 'input' ? '' : 'route '}allow ${isFrom ? 'from' : 'to'} ${podNetwork}`;
+    if (table === LEGACY) return `${LEGACY} -I ${name} ${isFrom ? '-s' : '-d'} ${podNetwork} -j ACCEPT`;
+    return `nft insert rule ${table} ${name} ip ${end} ${podNetwork} accept`;
   });
   const words = lacking.map((end) => (end === 'saddr' ? 'from' : 'to')).join(' and ');
-  const found = `${table} ${name} drops by its policy, and no rule accepts all ${words} ${POD_NETWORK}: ${lost}`;
+  const found = `${table} ${name} drops by its policy, and no rule accepts all ${words} ${podNetwork}: ${lost}`;
   return warning('firewall', found, cures.join(' && '));
 }
 
 /** Whether a rule on the way from this chain accepts all that has a pod at this end. */
-function accepts(rules: readonly Rule[], first: string, wanted: End): boolean {
+function accepts(rules: readonly Rule[], first: string, wanted: End, podNetwork: string): boolean {
   const reached = new Set([first]);
   // Chains that are added meanwhile come, too.
   for (const name of reached) {
     for (const { chain, target, asks } of rules) {
       if (chain !== name || target === undefined) continue;
-      const isAll = asks === undefined || (asks?.end === wanted && contains(asks.range, POD_NETWORK));
+      const isAll = asks === undefined || (asks?.end === wanted && contains(asks.range, podNetwork));
       if (target !== 'accept') reached.add(target);
       else if (isAll) return true;
     }

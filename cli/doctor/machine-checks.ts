@@ -2,7 +2,6 @@
 import { readFileSync } from 'node:fs';
 import { ownFile } from '../../messaging/system/index.ts';
 import { type Check, missing, ok, type Probe, warning } from './check.ts';
-import { firewallChecks } from './firewall-checks.ts';
 
 const OLDEST_NODE = [20, 11] as const;
 /** Numbers of the capabilities containers cannot be made without. */
@@ -84,9 +83,16 @@ async function packageChecks(probe: Probe): Promise<Check[]> {
       if (!there) lacking.push(program);
     }
     if (lacking.length === 0) found.push(name);
-    else checks.push(missing(name, `${lacking.join(', ')} not found; it ${why}`, `apt-get install ${name}`));
+    else if (!(await hasAlternative(probe, name)))
+      checks.push(missing(name, `${lacking.join(', ')} not found; it ${why}`, `apt-get install ${name}`));
   }
   return [ok('packages', found.join(' ')), ...checks];
+}
+
+/** One OCI runtime is enough; the `runtime` check reports whether it works with this containerd. */
+async function hasAlternative(probe: Probe, name: string): Promise<boolean> {
+  const other = { crun: 'runc', runc: 'crun' }[name];
+  return other !== undefined && (await probe.program(other)) !== undefined;
 }
 
 async function cgroupCheck(probe: Probe): Promise<Check> {
@@ -122,7 +128,7 @@ async function kernelChecks(probe: Probe): Promise<Check[]> {
   }
   const forward = (await probe.read('/proc/sys/net/ipv4/ip_forward'))?.trim();
   const forwarding = forward === '1' ? 'on' : 'off; up turns it on and down puts it back';
-  checks.push(ok('ip_forward', forwarding), ...(await firewallChecks(probe)));
+  checks.push(ok('ip_forward', forwarding));
   const { exitCode, stderr } = await probe.run('nft', ['list', 'tables']);
   if (exitCode === 0) checks.push(ok('nftables', 'answers'));
   else if (exitCode !== 127) checks.push(missing('nftables', stderr.trim(), 'modprobe nf_tables'));

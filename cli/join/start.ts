@@ -15,6 +15,7 @@ import { isAlive, SUPERVISE } from '../up/roles.ts';
 import { supervisorOf } from '../up/start.ts';
 import { clusterHears } from './heard.ts';
 import { hasJoined, type JoinOptions, joinCluster } from './join.ts';
+import { joinPreflight } from './preflight.ts';
 import type { JoinToken } from './token-text.ts';
 
 /** What a machine that joins says for itself. */
@@ -66,6 +67,7 @@ export async function startJoined(options: StartJoinedOptions): Promise<Started>
     // The machine may have another by now.
     if (options.plan.nodeIp) writePlan(place, { ...former, nodeIp: options.plan.nodeIp });
   } else await joinAnew(options);
+  for (const warning of await joinPreflight(place, options.clock)) options.say(`WARNING: ${warning}`);
   await untilHeard(options, place);
   return { cluster: readPlan(place)!.cluster, again };
 }

@@ -8,6 +8,7 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import type { Node } from '../../schemas/node.ts';
 import { type Context, loadContext, saveContext } from '../context.ts';
+import { preflight } from '../doctor/preflight.ts';
 import { UsageError } from '../errors.ts';
 import { notServedYet, untilServed } from '../gateway/served.ts';
 import { connectFrom } from './connect.ts';
@@ -18,6 +19,7 @@ import { makePlace, namesOf, type Place, type Plan, placeOf, readPlan, writePlan
 import type { Progress } from './progress.ts';
 import { untilReady } from './ready.ts';
 import { isAlive, roleProcesses, SUPERVISE } from './roles.ts';
+import { sayWarnings } from './say.ts';
 
 export interface UpOptions {
   readonly directory: string;
@@ -75,6 +77,7 @@ export async function bringUp(options: UpOptions): Promise<Up> {
   const plan = planOf(options, former);
   if (plan.listen && !plan.privateServer)
     throw new UsageError('--listen is for a private nats-server, and this cluster has others', 'up');
+  sayWarnings(options.progress, await preflight(options.directory, plan, options.clock));
   const place = makePlace(options.directory);
   if (former && former.runtime !== plan.runtime) {
     const how = `${place.directory} belongs to a cluster with the ${former.runtime} runtime`;

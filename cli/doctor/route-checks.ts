@@ -1,0 +1,72 @@
+// Finds routes of the machine, such as those of a VPN, that overlap the pod or Service network.
+import type { ClusterNetworks } from '../../actors/kernel/node-desk.ts';
+import { type KernelRoute, routeText } from '../../actors/node/agent/network/foreign-routes.ts';
+import { routeMetric } from '../../actors/node/agent/network/real-routes.ts';
+import { isDefaultRoute } from '../../actors/node/agent/real-machine.ts';
+import { NODE_PREFIX } from '../../actors/node/effects.ts';
+import { overlaps, rangesOf } from '../../schemas/ipv4-range.ts';
+import { type Check, missing, ok, type Probe, warning } from './check.ts';
+
+/** Where free networks are looked for. Docker allocates from 172.17.0.0 upwards. */
+const SPARE_NETWORKS = ['172.28.0.0/14', '10.240.0.0/12', '100.64.0.0/10', '198.18.0.0/15'];
+const TROUPE_BRIDGE = /^troupe[0-9a-f]{9}$/;
+const ROUTES_SHOWN = 3;
+
+/** `hasPodCidr`: the node already has its range, so an overlap cannot keep it from starting. */
+export async function routeChecks(
+  probe: Probe,
+  { podNetwork, serviceNetwork }: ClusterNetworks,
+  hasPodCidr: boolean,
+): Promise<Check[]> {
+  const { exitCode, stdout } = await probe.run('ip', ['-j', '-4', 'route', 'show', 'table', 'all']);
+  if (exitCode !== 0) return [];
+  const routes = (JSON.parse(stdout || '[]') as KernelRoute[]).filter(
+    ({ dst, table, type }) => table !== 'local' && type !== 'throw' && !isDefaultRoute(dst),
+  );
+  const taken = [podNetwork, serviceNetwork, ...routes.map(({ dst }) => dst)];
+  const [forPods = '<network>', forServices = '<network>'] = SPARE_NETWORKS.flatMap((spare) =>
+    freeRanges(spare, 16, taken),
+  );
+  const foreign = withoutTroupe(routes);
+  const checks: Check[] = [];
+  // Nodes avoid the routes of the main table when they claim a range.
+  const main = routes.filter(({ table }) => table === undefined);
+  const isBlocked =
+    !hasPodCidr &&
+    freeRanges(
+      podNetwork,
+      NODE_PREFIX,
+      main.map(({ dst }) => dst),
+    ).length === 0;
+  const pods = overlapText('pod', podNetwork, isBlocked ? main : foreign);
+  const services = overlapText('Service', serviceNetwork, foreign);
+  const flags = [
+    pods && `--cluster-cidr ${forPods}`,
+    services && `--service-cluster-ip-range ${forServices}`,
+  ];
+  const cure = `remove the route, or create the cluster with ${flags.filter(Boolean).join(' ')}`;
+  if (isBlocked) checks.push(missing('routes', `${pods}: no pod range is left for this node`, cure));
+  else if (pods) checks.push(warning('routes', `${pods}: addresses in both may be unreachable`, cure));
+  if (services) checks.push(warning('routes', `${services}: a cluster IP may hide a remote address`, cure));
+  return checks.length > 0 ? checks : [ok('routes', `none overlaps ${podNetwork} or ${serviceNetwork}`)];
+}
+
+function freeRanges(network: string, prefix: number, taken: readonly string[]): string[] {
+  const inside = taken.filter((other) => overlaps(other, network));
+  return [...rangesOf(network, prefix)].filter((range) => !inside.some((other) => overlaps(other, range)));
+}
+
+/** Leaves out the routes of every Troupe node on this machine. */
+function withoutTroupe(routes: readonly KernelRoute[]): KernelRoute[] {
+  const bridges = routes.map(({ dev = '' }) => dev).filter((dev) => TROUPE_BRIDGE.test(dev));
+  const metrics = bridges.map(routeMetric);
+  return routes.filter(({ dev = '', metric = 0 }) => !bridges.includes(dev) && !metrics.includes(metric));
+}
+
+function overlapText(kind: string, network: string, routes: readonly KernelRoute[]): string | undefined {
+  const found = routes.filter(({ dst }) => overlaps(dst, network));
+  if (found.length === 0) return undefined;
+  const shown = found.slice(0, ROUTES_SHOWN).map((route) => `"${routeText(route)}"`);
+  const more = found.length > ROUTES_SHOWN ? ` and ${found.length - ROUTES_SHOWN} more` : '';
+  return `the ${kind} network ${network} overlaps the route${found.length > 1 ? 's' : ''} ${shown.join(', ')}${more}`;
+}
