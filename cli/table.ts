@@ -14,6 +14,16 @@ export const COMMANDS: readonly CommandRow[] = [
     load: () => import('./commands/down.ts'),
   },
   {
+    name: 'backup',
+    about: 'Save all objects of a running cluster to a file',
+    load: () => import('./commands/backup.ts'),
+  },
+  {
+    name: 'restore',
+    about: 'Replace all objects of a stopped cluster with those of a backup',
+    load: () => import('./commands/restore.ts'),
+  },
+  {
     name: 'get',
     about: 'Display one or many resources',
     load: () => import('./commands/get.ts'),

@@ -1,7 +1,7 @@
 // The files of a private nats-server: one directory only its owner may enter, holding the configuration with its
 // random password or its trust, the store, the log, and what a later start needs to find the same server again.
 import { randomBytes } from 'node:crypto';
-import { chmodSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 import { MAX_PAYLOAD_BYTES } from '../checks.ts';
@@ -48,6 +48,10 @@ export interface ConfigurationInput extends Remembered {
   readonly name: string;
   readonly host: string;
   readonly syncAlways: boolean;
+  /** JetStream reads its key from the environment variable TROUPE_STORE_KEY. */
+  readonly encrypted?: boolean;
+  /** The address is temporary and is not remembered. */
+  readonly maintenance?: boolean;
   /** Of a server that knows passwords: who may ask it what it is. */
   readonly system?: Password;
   readonly cluster?: ClusterSettings;
@@ -132,7 +136,18 @@ export function recall(paths: Paths): Remembered | undefined {
   );
 }
 
+const MAINTENANCE_MARK = '# Temporary maintenance server.\n';
+
+/** True if the last server started from this directory was a maintenance server. */
+export function isMaintenance({ configuration }: Paths): boolean {
+  return existsSync(configuration) && readFileSync(configuration, 'utf8').startsWith(MAINTENANCE_MARK);
+}
+
 export function writeConfiguration(paths: Paths, input: ConfigurationInput): void {
+  if (input.maintenance) {
+    writePrivate(paths.configuration, MAINTENANCE_MARK + configurationText(paths, input));
+    return;
+  }
   const { port, host, credentials } = input;
   writePrivate(paths.remembered, `${JSON.stringify({ port, host, credentials }, null, 2)}\n`);
   writePrivate(
@@ -144,6 +159,7 @@ export function writeConfiguration(paths: Paths, input: ConfigurationInput): voi
 /** `paths`: where the files lie on the server's machine. */
 export function configurationText(paths: Paths, input: ConfigurationInput): string {
   const sync = input.syncAlways ? '\n  sync_interval: always' : '';
+  const key = input.encrypted ? '\n  key: $TROUPE_STORE_KEY' : '';
   return `server_name: ${quote(input.name)}
 listen: ${quote(hostPort(input.host, input.port))}
 max_payload: ${MAX_PAYLOAD_BYTES}
@@ -151,7 +167,7 @@ pid_file: ${quote(paths.pid)}
 log_file: ${quote(paths.log)}
 logfile_size_limit: 16MB
 ${accessText(input, paths)}jetstream {
-  store_dir: ${quote(paths.store)}${sync}
+  store_dir: ${quote(paths.store)}${sync}${key}
 }
 ${input.cluster ? clusterText(input.cluster, input) : ''}`;
 }

@@ -15,6 +15,7 @@ import {
   type Credentials,
   hostPort,
   isLoopback,
+  isMaintenance,
   newCredentials,
   type Password,
   type Paths,
@@ -24,6 +25,7 @@ import {
   recall,
   writeConfiguration,
 } from './configuration.ts';
+import { storeKey } from './encryption.ts';
 import { eventually, freePort, greeting, isOurs, livingPid, send } from './process.ts';
 import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
 
@@ -57,6 +59,8 @@ export interface NatsServerOptions {
   readonly syncAlways?: boolean;
   /** True: the server goes on when this process ends, even by a signal to its whole group. */
   readonly detached?: boolean;
+  /** Listens on a temporary port that the usual clients do not know, and is never adopted. */
+  readonly maintenance?: boolean;
   readonly environment?: NodeJS.ProcessEnv;
   readonly clock?: Clock;
 }
@@ -89,6 +93,12 @@ export async function startNatsServer(options: NatsServerOptions): Promise<NatsS
   const server = new PrivateServer(options, program, version);
   await server.start();
   return server;
+}
+
+/** True if a server other than a maintenance server runs from this directory. */
+export function isServing(directory: string, environment: NodeJS.ProcessEnv = process.env): boolean {
+  const paths = pathsOf(resolve(directory));
+  return livingPid(paths, findServer(environment)) !== undefined && !isMaintenance(paths);
 }
 
 type Access = Pick<ConfigurationInput, 'credentials' | 'trust' | 'tls'>;
@@ -155,7 +165,7 @@ class PrivateServer implements NatsServer {
 
   async start(): Promise<void> {
     prepareDirectory(this.#paths);
-    const remembered = recall(this.#paths);
+    const remembered = this.#options.maintenance ? undefined : recall(this.#paths);
     await this.#endOther(remembered);
     this.#access = await this.#prepare(remembered);
     if (await this.#adopt()) return;
@@ -210,10 +220,11 @@ class PrivateServer implements NatsServer {
   /** A server from before serves as it was configured: elsewhere or by password, it makes room for this one. */
   async #endOther(remembered: Remembered | undefined): Promise<void> {
     const pid = livingPid(this.#paths, this.#program);
-    if (pid === undefined || !remembered) return;
-    const isTrusting = remembered.credentials === undefined;
+    if (pid === undefined) return;
+    const isTrusting = remembered?.credentials === undefined;
     const wantsTrust = this.#options.trust !== undefined;
-    if ((remembered.host ?? LOOPBACK) === this.#host && isTrusting === wantsTrust) return;
+    const fits = !remembered || ((remembered.host ?? LOOPBACK) === this.#host && isTrusting === wantsTrust);
+    if (fits && !isMaintenance(this.#paths)) return;
     this.pid = pid;
     this.#life = { isOver: false };
     await this.stop();
@@ -223,6 +234,8 @@ class PrivateServer implements NatsServer {
     const pid = livingPid(this.#paths, this.#program);
     const remembered = pid === undefined ? undefined : recall(this.#paths);
     if (pid === undefined || !remembered) return false;
+    if (this.#options.maintenance)
+      throw new TroupeError('SETUP', `nats-server (pid ${pid}) is using the store`);
     this.pid = pid;
     this.#life = { isOver: false };
     this.port = remembered.port;
@@ -236,7 +249,10 @@ class PrivateServer implements NatsServer {
 
   /** Starts the process; returns why it did not come up, if so. */
   async #spawn(): Promise<string | undefined> {
+    const key = storeKey(this.#paths.directory)?.derive('store').toString('hex');
     writeConfiguration(this.#paths, {
+      encrypted: key !== undefined,
+      maintenance: this.#options.maintenance,
       name: this.#options.name ?? 'troupe',
       host: this.#host,
       port: this.port,
@@ -250,7 +266,7 @@ class PrivateServer implements NatsServer {
     const child = spawn(this.#program, ['--config', this.#paths.configuration], {
       detached: this.#options.detached ?? false,
       stdio: ['ignore', log, log],
-      env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin' },
+      env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', ...(key && { TROUPE_STORE_KEY: `"${key}"` }) },
     });
     closeSync(log);
     const life: Life = { child, isOver: false };

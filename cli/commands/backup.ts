@@ -1,0 +1,47 @@
+// `troupe backup FILE`: saves one consistent snapshot of a running cluster.
+import { dirname } from 'node:path';
+import type { Command } from 'commander';
+import { writeBackup } from '../../daemon/store/backup-file.ts';
+import { withConnection } from '../../daemon/store/maintenance.ts';
+import { takeSnapshot } from '../../daemon/store/snapshot.ts';
+import { readKeyFile, storeKey } from '../../messaging/server/encryption.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { CommandDefinition } from '../command.ts';
+import { chooseContext } from '../context.ts';
+import { UsageError } from '../errors.ts';
+import { placeOf } from '../up/place.ts';
+
+interface BackupFlags {
+  readonly directory?: string;
+  readonly encryptionKeyFile?: string;
+}
+
+export const command: CommandDefinition<BackupFlags> = {
+  declare: (on: Command) =>
+    on
+      .argument('<file>', 'the backup file to write')
+      .option('--directory <path>', 'the state directory of the cluster, if it is not the default')
+      .option(
+        '--encryption-key-file <path>',
+        "encrypt with this key (default: the store's key, if it has one)",
+      ),
+  run: async (session, [file], { directory, encryptionKeyFile }) => {
+    const { globals, io, clock } = session;
+    if (file === '-') throw new UsageError('a backup cannot be written to standard output', 'backup');
+    const contextFile = globals.contextFile ?? (directory && placeOf(directory).context);
+    const { cluster, server, ...credentials } = await chooseContext({ ...globals, contextFile }, io.env);
+    // The administrator's credentials are in the private server's directory.
+    const ownKey = () => (credentials.creds ? storeKey(dirname(credentials.creds)) : undefined);
+    const key = encryptionKeyFile === undefined ? ownKey() : readKeyFile(encryptionKeyFile);
+    const snapshot = await withConnection({ cluster, clock }, { url: server, credentials }, takeSnapshot);
+    if (!snapshot) throw new TroupeError('SETUP', `this NATS server stores no cluster "${cluster}"`);
+    await writeBackup(file!, snapshot, key);
+    const { records, revision } = snapshot;
+    session.print(
+      `saved ${records.length} records of cluster "${cluster}" at revision ${revision} to ${file}`,
+    );
+    session.print(
+      key ? `The file is encrypted with ${key.file}.` : 'The file includes Secrets and is not encrypted.',
+    );
+  },
+};

@@ -1,0 +1,79 @@
+// `troupe restore FILE`: replaces all objects of a stopped cluster with those of a backup.
+import { existsSync } from 'node:fs';
+import type { Command } from 'commander';
+import { readBackup } from '../../daemon/store/backup-file.ts';
+import { withConnection } from '../../daemon/store/maintenance.ts';
+import { prepareStore, restoreStore } from '../../daemon/store/private-store.ts';
+import { loadSnapshot } from '../../daemon/store/snapshot.ts';
+import { readKeyFile, storeKey } from '../../messaging/server/encryption.ts';
+import { type NatsServer, serverPaths } from '../../messaging/server/index.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { CommandDefinition } from '../command.ts';
+import { chooseContext, DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
+import { UsageError } from '../errors.ts';
+import type { Session } from '../session.ts';
+import { makePlace, type Place, placeOf, readPlan } from '../up/place.ts';
+import { roleProcesses } from '../up/roles.ts';
+
+interface RestoreFlags {
+  readonly directory?: string;
+  readonly encryptionKeyFile?: string;
+  readonly dryRun?: boolean;
+}
+
+export const command: CommandDefinition<RestoreFlags> = {
+  declare: (on: Command) =>
+    on
+      .argument('<file>', 'a file written by "troupe backup"')
+      .option('--directory <path>', 'the state directory of the cluster, if it is not the default')
+      .option('--encryption-key-file <path>', "the key of an encrypted backup (default: the store's key)")
+      .option('--dry-run', 'only verify the file'),
+  run: async (session, [file], { directory, encryptionKeyFile, dryRun }) => {
+    const { globals, io, clock } = session;
+    const named = globals.cluster ?? io.env.TROUPE_CLUSTER;
+    const place = placeOf(directory ?? stateDirectory(named ?? DEFAULT_CLUSTER, io.env));
+    const key = encryptionKeyFile === undefined ? storeKey(place.nats) : readKeyFile(encryptionKeyFile);
+    const snapshot = await readBackup(file!, key);
+    const { cluster, records, revision } = snapshot;
+    const contents = `${records.length} records of cluster "${cluster}" from revision ${revision}`;
+    if (dryRun) return session.print(`${file} is valid: ${contents}`);
+    const plan = readPlan(place);
+    const external = await externalServer(session, place);
+    const target = external?.cluster ?? plan?.cluster ?? named ?? DEFAULT_CLUSTER;
+    if (target !== cluster)
+      throw new UsageError(`${file} is a backup of cluster "${cluster}", not "${target}"`, 'restore');
+    if (external) {
+      await withConnection({ cluster, clock }, external, (access) =>
+        loadSnapshot(access, snapshot, plan?.replicas),
+      );
+    } else {
+      if (roleProcesses(place.directory).length > 0)
+        throw new TroupeError('SETUP', `cluster "${cluster}" is running: run "troupe stop" first`);
+      const isNew = !existsSync(place.nats);
+      const store = { directory: makePlace(place.directory).nats, cluster, clock };
+      if (isNew) await prepareStore(store, { encryptionKeyFile });
+      await restoreStore(store, snapshot);
+    }
+    session.print(`restored ${contents}; start the cluster with "troupe up"`);
+  },
+};
+
+type ExternalServer = Pick<NatsServer, 'url' | 'credentials'> & { readonly cluster: string };
+
+/** Undefined if the target is the private server of the directory. */
+async function externalServer({ globals, io }: Session, place: Place): Promise<ExternalServer | undefined> {
+  const plan = readPlan(place);
+  let choice = globals;
+  if (!globals.server && !globals.contextFile && !io.env.TROUPE_SERVER) {
+    if (!plan || plan.privateServer) return undefined;
+    if (plan.servers) {
+      const credentials = { creds: serverPaths(place.nats).creds('admin'), ca: plan.servers.ca };
+      return { cluster: plan.cluster, url: plan.servers.url, credentials };
+    }
+    if (!existsSync(place.context))
+      throw new UsageError('this cluster uses your own NATS: pass --server and --cluster', 'restore');
+    choice = { ...globals, contextFile: place.context };
+  }
+  const { cluster, server, ...credentials } = await chooseContext(choice, io.env);
+  return { cluster, url: server, credentials };
+}

@@ -1,0 +1,136 @@
+// The backup file: a JSON header line, gzipped JSON lines (optionally AES-256-GCM), and a SHA-256 of both.
+// docs/operations/backup.md specifies the format.
+import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:crypto';
+import { open, readFile, stat } from 'node:fs/promises';
+import { gunzipSync, gzipSync } from 'node:zlib';
+import { checkKey } from '../../messaging/checks.ts';
+import { writeDurably } from '../../messaging/server/durable-file.ts';
+import type { EncryptionKey } from '../../messaging/server/encryption.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { clusterKey } from './object-stream.ts';
+import type { Snapshot, StoredRecord } from './snapshot.ts';
+
+const FORMAT = 1;
+const MAGIC = Buffer.from('{"troupeBackup":');
+const CIPHER = 'aes-256-gcm';
+const NONCE_BYTES = 12;
+const TAG_BYTES = 16;
+const CHECKSUM_BYTES = 32;
+/** The most that Node.js reads into one buffer. */
+const MAX_FILE_BYTES = 2 ** 31 - 1;
+
+interface Header {
+  readonly troupeBackup: number;
+  readonly cluster: string;
+  readonly revision: number;
+  readonly records: number;
+  readonly encryption?: { readonly fingerprint: string; readonly nonce: string };
+}
+
+/** Replaces an earlier backup or an empty file, but no other file. Errors: `SETUP`. */
+export async function writeBackup(path: string, snapshot: Snapshot, key?: EncryptionKey): Promise<void> {
+  try {
+    const existing = await stat(path).catch(() => undefined);
+    const isEmpty = !existing || (existing.isFile() && existing.size === 0);
+    if (!isEmpty && !(await isBackup(path))) throw new Error('it exists and is not a Troupe backup');
+    await writeDurably(path, encodeBackup(snapshot, key));
+  } catch (cause) {
+    throw new TroupeError('SETUP', `cannot write ${path}: ${reasonOf(cause)}`, { cause });
+  }
+}
+
+/** Reads and validates the whole file. Errors: `SETUP`. */
+export async function readBackup(path: string, key?: EncryptionKey): Promise<Snapshot> {
+  try {
+    if (!(await isBackup(path))) throw new Error('it is not a Troupe backup');
+    return decodeBackup(await readFile(path), key);
+  } catch (cause) {
+    throw new TroupeError('SETUP', `cannot restore ${path}: ${reasonOf(cause)}`);
+  }
+}
+
+function reasonOf(cause: unknown): string {
+  const { code, name, message } = cause as NodeJS.ErrnoException;
+  // The message of a JSON error quotes the input, which may be a Secret.
+  if (name === 'SyntaxError' || name === 'TypeError') return 'its contents are malformed';
+  return code === 'ENOENT' ? 'no such file or directory' : message;
+}
+
+async function isBackup(path: string): Promise<boolean> {
+  if (!(await stat(path)).isFile()) return false;
+  const file = await open(path, 'r');
+  const { buffer } = await file.read(Buffer.alloc(MAGIC.length), 0, MAGIC.length).finally(() => file.close());
+  return buffer.equals(MAGIC);
+}
+
+const jsonLine = (value: object): Buffer => Buffer.from(`${JSON.stringify(value)}\n`);
+const checksumOf = (bytes: Buffer): Buffer => createHash('sha256').update(bytes).digest();
+
+function encodeBackup({ cluster, revision, records }: Snapshot, key: EncryptionKey | undefined): Buffer {
+  checkComplete(cluster, records);
+  const nonce = randomBytes(NONCE_BYTES);
+  const encryption = key && { fingerprint: key.fingerprint, nonce: nonce.toString('hex') };
+  const header = jsonLine({ troupeBackup: FORMAT, cluster, revision, records: records.length, encryption });
+  const lines = records.map((record) =>
+    jsonLine({
+      key: record.key,
+      revision: record.revision,
+      value: Buffer.from(record.value).toString('base64'),
+    }),
+  );
+  let body = gzipSync(Buffer.concat(lines));
+  if (key) {
+    const cipher = createCipheriv(CIPHER, key.derive('backup'), nonce).setAAD(header);
+    body = Buffer.concat([cipher.update(body), cipher.final(), cipher.getAuthTag()]);
+  }
+  const content = Buffer.concat([header, body]);
+  if (content.length + CHECKSUM_BYTES > MAX_FILE_BYTES) throw new Error('a backup is limited to 2 GiB');
+  return Buffer.concat([content, checksumOf(content)]);
+}
+
+function decodeBackup(bytes: Buffer, key: EncryptionKey | undefined): Snapshot {
+  const content = bytes.subarray(0, -CHECKSUM_BYTES);
+  if (!checksumOf(content).equals(bytes.subarray(-CHECKSUM_BYTES)))
+    throw new Error('its checksum does not match, so it is truncated or damaged');
+  const line = content.subarray(0, content.indexOf('\n') + 1);
+  const {
+    troupeBackup,
+    cluster,
+    revision,
+    records: count,
+    encryption,
+  } = JSON.parse(line.toString()) as Header;
+  if (troupeBackup !== FORMAT)
+    throw new Error(`it has format ${troupeBackup}, and this version of Troupe reads format ${FORMAT}`);
+  let body = content.subarray(line.length);
+  if (encryption) {
+    if (!key) throw new Error('it is encrypted; pass its key with --encryption-key-file');
+    if (key.fingerprint !== encryption.fingerprint)
+      throw new Error(`it was not encrypted with ${key.file}; pass its key with --encryption-key-file`);
+    const decipher = createDecipheriv(CIPHER, key.derive('backup'), Buffer.from(encryption.nonce, 'hex'));
+    decipher.setAAD(line).setAuthTag(body.subarray(-TAG_BYTES));
+    body = Buffer.concat([decipher.update(body.subarray(0, -TAG_BYTES)), decipher.final()]);
+  }
+  const records = [...recordsIn(gunzipSync(body))];
+  if (records.length !== count || !Number.isSafeInteger(revision))
+    throw new Error('its header does not match its contents');
+  checkComplete(cluster, records);
+  return { cluster, revision, records };
+}
+
+function* recordsIn(lines: Buffer): Generator<StoredRecord> {
+  for (
+    let start = 0, end = lines.indexOf('\n');
+    end >= 0;
+    start = end + 1, end = lines.indexOf('\n', start)
+  ) {
+    const { key, revision, value } = JSON.parse(lines.toString('utf8', start, end));
+    checkKey(key);
+    yield { key, revision, value: Buffer.from(value, 'base64') };
+  }
+}
+
+function checkComplete(cluster: string, records: readonly StoredRecord[]): void {
+  const required = clusterKey(cluster);
+  if (!records.some(({ key }) => key === required)) throw new Error(`the record ${required} is missing`);
+}

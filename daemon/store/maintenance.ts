@@ -1,0 +1,63 @@
+// Opens a stopped private store on a temporary loopback port, so that no host or node sees it while it is checked or
+// rewritten.
+import { existsSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { connectNats } from '../../messaging/nats/index.ts';
+import type { Clock } from '../../messaging/ports.ts';
+import { syncPath } from '../../messaging/server/durable-file.ts';
+import { type NatsServer, serverPaths, startNatsServer } from '../../messaging/server/index.ts';
+import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
+import { type StoreAccess, streamName } from './object-stream.ts';
+
+const WRITE_TIMEOUT_MS = 30_000;
+
+export interface PrivateStore {
+  /** The private nats-server's directory, as an absolute path. */
+  readonly directory: string;
+  readonly cluster: string;
+  readonly clock: Clock;
+  /** Where nats-server is looked up. Default: the environment of this process. */
+  readonly environment?: NodeJS.ProcessEnv;
+}
+
+type Work<T> = (access: StoreAccess) => Promise<T>;
+
+/** Runs `work` on a connection of its own. `url` may list several servers, separated by commas. */
+export async function withConnection<T>(
+  { cluster, clock }: Pick<PrivateStore, 'cluster' | 'clock'>,
+  { url, credentials }: Pick<NatsServer, 'url' | 'credentials'>,
+  work: Work<T>,
+): Promise<T> {
+  const { bus, store, close } = await connectNats({
+    ...credentials,
+    servers: url.split(','),
+    name: 'troupe-store',
+    writeTimeoutMs: WRITE_TIMEOUT_MS,
+    clock,
+    random: systemRandom(),
+    trace: silentTrace,
+  });
+  return work({ bus, store, clock, cluster }).finally(close);
+}
+
+/** When this resolves, the server has stopped and the stream's files are synced. */
+export async function withMaintenanceServer<T>(store: PrivateStore, work: Work<T>): Promise<T> {
+  const { directory, cluster, clock, environment } = store;
+  const trust = { cluster, members: [] };
+  const server = await startNatsServer({ directory, clock, environment, trust, maintenance: true });
+  const result = await withConnection(store, server, work).finally(() => server.stop());
+  const folder = await streamFolder(store);
+  if (folder) {
+    const names = await readdir(folder, { recursive: true });
+    for (const name of [...names, '.', '..']) await syncPath(join(folder, name));
+  }
+  return result;
+}
+
+/** Where JetStream keeps the objects stream, if that folder exists. */
+export async function streamFolder({ directory, cluster }: PrivateStore): Promise<string | undefined> {
+  const root = join(serverPaths(directory).store, 'jetstream');
+  const accounts = existsSync(root) ? await readdir(root) : [];
+  return accounts.map((account) => join(root, account, 'streams', streamName(cluster))).find(existsSync);
+}

@@ -1,0 +1,140 @@
+// What happens to a private store while its server is stopped: the damage check, repair, restore, and enabling
+// encryption. Each change first saves the intended contents as a journal, so the next start completes a change that
+// was interrupted.
+import { existsSync } from 'node:fs';
+import { mkdir, rename, rm } from 'node:fs/promises';
+import { dirname, join, sep } from 'node:path';
+import { syncPath } from '../../messaging/server/durable-file.ts';
+import {
+  type EncryptionKey,
+  readKeyFile,
+  recordStoreKey,
+  storeKey,
+} from '../../messaging/server/encryption.ts';
+import { isServing } from '../../messaging/server/nats-server.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { readBackup, writeBackup } from './backup-file.ts';
+import {
+  type Checkpoint,
+  checkpointOf,
+  checkpointPath,
+  readCheckpoint,
+  writeCheckpoint,
+} from './checkpoint.ts';
+import { findLoss } from './damage.ts';
+import { type PrivateStore, streamFolder, withMaintenanceServer } from './maintenance.ts';
+import { clusterKey, existingBucket } from './object-stream.ts';
+import { loadSnapshot, type Snapshot, takeSnapshot } from './snapshot.ts';
+
+export interface PrepareOptions {
+  /** Start with what is left of a damaged store. */
+  readonly acceptDataLoss?: boolean;
+  /** Enables encryption, or gives the new location of an encrypted store's key. */
+  readonly encryptionKeyFile?: string;
+}
+
+const journalPath = (directory: string): string => join(directory, 'pending.backup');
+
+/**
+ * Call before the private server starts; a running server is not checked. Returns warnings.
+ * Errors: `SETUP` if the store is damaged, or its key is missing or wrong.
+ */
+export async function prepareStore(store: PrivateStore, options: PrepareOptions = {}): Promise<string[]> {
+  const { directory } = store;
+  const { encryptionKeyFile, acceptDataLoss = false } = options;
+  const isRunning = isServing(directory, store.environment);
+  if (isRunning && encryptionKeyFile === undefined) return [];
+  const current = storeKey(directory, encryptionKeyFile);
+  const given = encryptionKeyFile === undefined ? undefined : externalKey(directory, encryptionKeyFile);
+  if (current && given) await recordStoreKey(directory, given);
+  if (isRunning) {
+    if (current) return [];
+    throw new TroupeError(
+      'SETUP',
+      'cannot enable encryption while the cluster runs: run "troupe stop" first',
+    );
+  }
+  const warnings: string[] = [];
+  if (existsSync(journalPath(directory))) {
+    await applyJournal(store, await readBackup(journalPath(directory), current ?? given));
+    warnings.push('an interrupted restore, repair or encryption of the store was completed');
+  }
+  warnings.push(...(await verify(store, acceptDataLoss)));
+  if (given && !current) await encrypt(store, given);
+  return warnings;
+}
+
+/** Replaces the contents of a stopped store, which may be damaged or absent. Errors: `SETUP`. */
+export async function restoreStore(store: PrivateStore, snapshot: Snapshot): Promise<void> {
+  const { directory, cluster } = store;
+  if (isServing(directory, store.environment))
+    throw new TroupeError('SETUP', `cluster "${cluster}" is running: run "troupe stop" first`);
+  const checkpoint = await readCheckpoint(directory, cluster);
+  const revision = Math.max(snapshot.revision, typeof checkpoint === 'object' ? checkpoint.revision : 0);
+  await mkdir(directory, { recursive: true, mode: 0o700 });
+  await writeBackup(journalPath(directory), { ...snapshot, revision }, storeKey(directory));
+  await applyJournal(store, { ...snapshot, revision });
+}
+
+/** A key inside the server's directory would be copied and deleted together with the data. */
+function externalKey(directory: string, file: string): EncryptionKey {
+  const key = readKeyFile(file);
+  if (!key.file.startsWith(directory + sep)) return key;
+  throw new TroupeError('SETUP', `keep the encryption key file outside ${dirname(directory)}`);
+}
+
+async function verify(store: PrivateStore, acceptDataLoss: boolean): Promise<string[]> {
+  const { directory, cluster } = store;
+  const expected = await readCheckpoint(directory, cluster);
+  if (!expected) return [];
+  if (expected === 'unreadable')
+    return [`${checkpointPath(directory)} is unreadable, so the store was not checked for lost records`];
+  const found = await withMaintenanceServer(store, takeSnapshot);
+  const loss = findLoss(expected, found);
+  if (!loss) return [];
+  if (!loss.isUnsyncedTail && !acceptDataLoss) {
+    throw new TroupeError(
+      'SETUP',
+      `the store in ${directory} is damaged: ${loss.description}. Restore a backup with "troupe restore FILE", ` +
+        'or start with what is left with "troupe up --accept-data-loss".',
+    );
+  }
+  // Nodes and clients have seen the lost revisions, so they must not be issued again.
+  await restoreStore(store, remainsOf(expected, found));
+  if (!loss.isUnsyncedTail) return [`data loss in the store was accepted: ${loss.description}`];
+  return [
+    `the store lost unsynced writes, as in a power cut: ${loss.description}. --sync-always prevents this`,
+  ];
+}
+
+function remainsOf({ cluster, revision, clusterRecord }: Checkpoint, found: Snapshot | undefined): Snapshot {
+  const key = clusterKey(cluster);
+  const records = [...(found?.records ?? [])];
+  if (!records.some((record) => record.key === key))
+    records.push({ key, revision, value: Buffer.from(clusterRecord, 'base64') });
+  return { cluster, revision, records };
+}
+
+/** nats-server converts the existing files in place when it first starts with a key. */
+async function encrypt(store: PrivateStore, key: EncryptionKey): Promise<void> {
+  const { directory } = store;
+  await mkdir(directory, { recursive: true, mode: 0o700 });
+  const before = (await streamFolder(store)) ? await withMaintenanceServer(store, takeSnapshot) : undefined;
+  if (!before?.records.length) return recordStoreKey(directory, key);
+  await writeBackup(journalPath(directory), before, key);
+  await recordStoreKey(directory, key);
+  // That conversion is not atomic. Rewriting from the journal does not depend on its outcome.
+  await applyJournal(store, before);
+}
+
+async function applyJournal(store: PrivateStore, snapshot: Snapshot): Promise<void> {
+  const { directory, clock } = store;
+  const loaded = await withMaintenanceServer(store, async (access) => {
+    const unreadable = (await existingBucket(access)) ? undefined : await streamFolder(store);
+    if (unreadable) await rename(unreadable, join(directory, `unreadable-${clock.now()}`));
+    return loadSnapshot(access, snapshot);
+  });
+  await writeCheckpoint(directory, checkpointOf(loaded));
+  await rm(journalPath(directory));
+  await syncPath(directory);
+}

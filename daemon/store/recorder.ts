@@ -1,0 +1,128 @@
+// Keeps the checkpoint current while a private nats-server runs, by watching the objects bucket.
+import type { Bucket } from '../../messaging/ports.ts';
+import type { NatsServer } from '../../messaging/server/index.ts';
+import { checkpointOf, readCheckpoint, writeCheckpoint } from './checkpoint.ts';
+import { type PrivateStore, withConnection } from './maintenance.ts';
+import { clusterKey, existingBucket, type StoreAccess } from './object-stream.ts';
+import { takeSnapshot } from './snapshot.ts';
+
+const MIN_INTERVAL_MS = 1_000;
+/** A large checkpoint is written less often, which bounds the write rate. */
+const INTERVAL_MS_PER_KEY = 0.5;
+const BUCKET_POLL_MS = 100;
+/** nats-server syncs every two minutes. */
+const SYNCED_AFTER_MS = 150_000;
+
+interface Index {
+  readonly keys: Map<string, number>;
+  revision: number;
+  clusterRecord: string;
+}
+
+/** Covers one run of the server: after a restart, the store must be checked before it is recorded again. */
+export class CheckpointRecorder {
+  readonly #store: PrivateStore;
+  readonly #server: NatsServer;
+  readonly #log: (line: string) => void;
+  readonly #stop = new AbortController();
+  readonly #saving: Promise<void>;
+  /** Revisions that may not be synced yet, oldest first. */
+  readonly #recent: { readonly atMs: number; readonly revision: number }[] = [];
+  #index: Index | undefined;
+  #syncedRevision = 0;
+  #saved = '';
+  #lastFailure = '';
+
+  constructor(store: PrivateStore, server: NatsServer, log: (line: string) => void) {
+    this.#store = store;
+    this.#server = server;
+    this.#log = log;
+    void this.#keepWatching();
+    this.#saving = this.#keepSaving();
+  }
+
+  /** Writes the last checkpoint. After a clean shutdown, no loss is attributed to a power cut. */
+  async stop(isClean: boolean): Promise<void> {
+    this.#stop.abort();
+    await this.#saving;
+    await this.#save(isClean);
+  }
+
+  #pause(): Promise<void> {
+    const intervalMs = Math.max(MIN_INTERVAL_MS, (this.#index?.keys.size ?? 0) * INTERVAL_MS_PER_KEY);
+    return this.#store.clock.sleep(intervalMs, this.#stop.signal);
+  }
+
+  async #keepWatching(): Promise<void> {
+    const { signal } = this.#stop;
+    while (!signal.aborted) {
+      await withConnection(this.#store, this.#server, async (access) => {
+        while (!signal.aborted) {
+          const bucket = await existingBucket(access);
+          if (bucket) return this.#watch(bucket, await this.#list(access));
+          await access.clock.sleep(BUCKET_POLL_MS, signal);
+        }
+      }).catch((error: Error) => signal.aborted || this.#report(error));
+      await this.#pause();
+    }
+  }
+
+  /** Keeps only keys and revisions, so that the snapshot's values can be freed. */
+  async #list(access: StoreAccess): Promise<Index> {
+    const snapshot = await takeSnapshot(access);
+    // A stream that was recreated under a running server must not overwrite the evidence.
+    if (!snapshot || snapshot.revision < (this.#index?.revision ?? this.#syncedRevision))
+      throw new Error('the revision of the store went back');
+    const { keys, revision, clusterRecord } = checkpointOf(snapshot);
+    return { keys: new Map(keys), revision, clusterRecord };
+  }
+
+  async #watch(bucket: Bucket, index: Index): Promise<void> {
+    this.#index = index;
+    const own = clusterKey(this.#store.cluster);
+    for await (const event of bucket.watch({ fromRevision: index.revision + 1, signal: this.#stop.signal })) {
+      if (event.type !== 'entry') continue;
+      const { key, revision, operation, value } = event.entry;
+      // The skipped revision may be a compacted tombstone, so list the keys again.
+      if (revision > index.revision + 1) return;
+      index.revision = revision;
+      if (operation === 'put') index.keys.set(key, revision);
+      else index.keys.delete(key);
+      if (key === own) index.clusterRecord = Buffer.from(value).toString('base64');
+    }
+  }
+
+  async #keepSaving(): Promise<void> {
+    const previous = await readCheckpoint(this.#store.directory, this.#store.cluster);
+    if (typeof previous === 'object') this.#syncedRevision = previous.syncedRevision;
+    while (!this.#stop.signal.aborted) {
+      await this.#save(false);
+      await this.#pause();
+    }
+  }
+
+  async #save(isClean: boolean): Promise<void> {
+    if (!this.#index?.clusterRecord) return;
+    const { directory, cluster, clock } = this.#store;
+    const { keys, revision, clusterRecord } = this.#index;
+    const atMs = clock.monotonic();
+    this.#recent.push({ atMs, revision });
+    while (this.#recent[0]!.atMs <= atMs - SYNCED_AFTER_MS)
+      this.#syncedRevision = this.#recent.shift()!.revision;
+    const syncedRevision = isClean || this.#server.syncAlways ? revision : this.#syncedRevision;
+    const state = `${revision} ${syncedRevision}`;
+    if (state === this.#saved) return;
+    try {
+      await writeCheckpoint(directory, { cluster, revision, syncedRevision, clusterRecord, keys: [...keys] });
+      this.#saved = state;
+      this.#lastFailure = '';
+    } catch (error) {
+      this.#report(error as Error);
+    }
+  }
+
+  #report({ message }: Error): void {
+    if (message !== this.#lastFailure) this.#log(`cannot update the store checkpoint: ${message}`);
+    this.#lastFailure = message;
+  }
+}

@@ -1,0 +1,129 @@
+// Reads and replaces all current records of a cluster. Records are opaque bytes, so every kind is included.
+//
+// One pass over a live bucket is not a snapshot: a value can be superseded and erased before the pass reaches it. The
+// write that superseded it is then in the log, so the reader replays the log in rounds. After a round with no missing
+// revision, it holds exactly the state at that round's last revision.
+import type { Bucket, Entry } from '../../messaging/ports.ts';
+import { bucketsOf } from '../../messaging/subjects.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { clusterKey, existingBucket, nextRevision, restartAt, type StoreAccess } from './object-stream.ts';
+
+const MAX_ROUNDS = 200;
+const STALL_MS = 15_000;
+const PING_MS = 2_000;
+/** More than any store can write, so a revision derived from the time exceeds all earlier ones. */
+const REVISIONS_PER_MS = 1_000;
+
+export type StoredRecord = Pick<Entry, 'key' | 'value' | 'revision'>;
+
+export interface Snapshot {
+  readonly cluster: string;
+  readonly revision: number;
+  /** In order of revision. */
+  readonly records: readonly StoredRecord[];
+}
+
+/** Undefined if the cluster has no bucket. Errors: those of the store; `TIMEOUT`. */
+export async function takeSnapshot(access: StoreAccess): Promise<Snapshot | undefined> {
+  const bucket = await existingBucket(access);
+  if (!bucket) return undefined;
+  const records = new Map<string, StoredRecord>();
+  const initialRevision = await bucket.lastRevision();
+  let revision = 0;
+  for (let round = 0; round < MAX_ROUNDS; round += 1) {
+    const start = revision;
+    const written = new Set<string>();
+    let count = 0;
+    const end = await readUntilCurrent(access, bucket, start === 0 ? undefined : start + 1, (entry) => {
+      records.delete(entry.key);
+      if (entry.operation === 'put') records.set(entry.key, entry);
+      if (start > 0) written.add(entry.key);
+      revision = entry.revision;
+      count += 1;
+    });
+    // Only the leader can tell a compacted tail from a replica that lags.
+    if (revision < end) revision = Math.min(end, (await nextRevision(access, revision)) - 1);
+    if (revision >= end && count === revision - start)
+      return { cluster: access.cluster, revision, records: [...records.values()] };
+    // The first pass on nats-server 2.9 can skip writes made while its consumer is being created.
+    if (round === 0) revision = Math.min(revision, initialRevision);
+    // Compaction may have removed the tombstone of a value that this round replayed.
+    for (const key of written) if (records.has(key) && !(await bucket.get(key))) records.delete(key);
+  }
+  throw new TroupeError('TIMEOUT', 'the store changes too fast for a consistent snapshot; try again');
+}
+
+async function readUntilCurrent(
+  { clock }: StoreAccess,
+  bucket: Bucket,
+  fromRevision: number | undefined,
+  onEntry: (entry: Entry) => void,
+): Promise<number> {
+  const stop = new AbortController();
+  let hasProgressed = true;
+  void (async () => {
+    while (hasProgressed && !stop.signal.aborted) {
+      hasProgressed = false;
+      await clock.sleep(STALL_MS, stop.signal);
+    }
+    stop.abort();
+  })();
+  try {
+    for await (const event of bucket.watch({ fromRevision, signal: stop.signal })) {
+      if (event.type === 'current') return event.revision;
+      hasProgressed = true;
+      onEntry(event.entry);
+    }
+  } finally {
+    stop.abort();
+  }
+  throw new TroupeError('TIMEOUT', `NATS stopped delivering the records of bucket "${bucket.name}"`);
+}
+
+/**
+ * Replaces the bucket's contents and returns what it holds now. Every record gets a revision above all that the cluster
+ * has issued, even if the old store is lost: nodes compare revisions as fences, and watches must expire.
+ * Errors: `CONFLICT` while a host runs and `TOO_LARGE`, both before any change; those of the store.
+ */
+export async function loadSnapshot(
+  access: StoreAccess,
+  snapshot: Snapshot,
+  replicas?: number,
+): Promise<Snapshot> {
+  const { bus, store, clock, cluster } = access;
+  await refuseRunningHosts(access);
+  const large = snapshot.records.find(({ value }) => value.length > bus.maxPayloadBytes);
+  if (large) {
+    const limit = `this NATS server's max_payload is ${bus.maxPayloadBytes}`;
+    throw new TroupeError('TOO_LARGE', `${large.key} has ${large.value.length} bytes, but ${limit}`);
+  }
+  const bucket = await store.bucket(bucketsOf(cluster).objects, { replicas });
+  const byTime = Math.floor(clock.now()) * REVISIONS_PER_MS;
+  let revision = Math.max(byTime, snapshot.revision, await bucket.lastRevision()) + 1;
+  await restartAt(access, revision + 1);
+  if ((await bucket.lastRevision()) < revision)
+    throw new TroupeError('UNSUPPORTED', `NATS did not advance the revision of bucket "${bucket.name}"`);
+  // The cluster record goes last, so that no host starts on an incomplete restore.
+  const last = clusterKey(cluster);
+  const ordered = snapshot.records.toSorted((a, b) => Number(a.key === last) - Number(b.key === last));
+  const records: StoredRecord[] = [];
+  for (const { key, value } of ordered) {
+    revision = await bucket.put(key, value);
+    records.push({ key, value, revision });
+  }
+  return { cluster, revision, records };
+}
+
+async function refuseRunningHosts({ bus, cluster }: StoreAccess): Promise<void> {
+  try {
+    await bus.request(`$SRV.PING.troupe-${cluster}`, new Uint8Array(0), { timeoutMs: PING_MS });
+  } catch (error) {
+    if (hasCode(error, 'UNAVAILABLE')) return;
+    // A subscriber that does not reply may be a paused host.
+    if (!hasCode(error, 'TIMEOUT')) throw error;
+  }
+  throw new TroupeError(
+    'CONFLICT',
+    `a host of cluster "${cluster}" is running: run "troupe stop" on every machine`,
+  );
+}

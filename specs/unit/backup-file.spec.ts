@@ -1,0 +1,97 @@
+// The backup file format, key files, and the comparison of a store with its checkpoint.
+import * as fs from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { readBackup, writeBackup } from '../../daemon/store/backup-file.ts';
+import { checkpointOf } from '../../daemon/store/checkpoint.ts';
+import { findLoss } from '../../daemon/store/damage.ts';
+import type { Snapshot } from '../../daemon/store/snapshot.ts';
+import { seededRandom } from '../../messaging/memory/seeded-random.ts';
+import { readKeyFile } from '../../messaging/server/encryption.ts';
+
+const root = fs.mkdtempSync(join(tmpdir(), 'troupe-backup-'));
+afterAll(() => fs.rmSync(root, { recursive: true }));
+
+function file(name: string, content: string | Buffer, mode = 0o600): string {
+  fs.writeFileSync(join(root, name), content);
+  fs.chmodSync(join(root, name), mode);
+  return join(root, name);
+}
+
+function snapshot(revision: number, keys: Record<string, number>): Snapshot {
+  const records = Object.entries(keys).map(([key, at]) => ({
+    key,
+    revision: at,
+    value: Buffer.from([0, 10, 255, at]),
+  }));
+  return { cluster: 'dev', revision, records };
+}
+
+const saved = snapshot(9, { 'clusters._.dev': 1, 'widgets.default.a': 7 });
+const key = readKeyFile(file('key', 'k'.repeat(32)));
+
+test.each([
+  ['plain', undefined],
+  ['encrypted', key],
+])(
+  'a backup (%s) is private, and any changed byte is refused',
+  async (name, used) => {
+    const path = file(name, '', 0o644);
+    await writeBackup(path, saved, used);
+    expect(fs.statSync(path).mode & 0o777).toBe(0o600);
+    expect(await readBackup(path, used)).toEqual(saved);
+    const bytes = fs.readFileSync(path);
+    for (let at = 0; at < bytes.length; at += 1) {
+      for (const bad of [bytes.subarray(0, at), Buffer.from(bytes).fill(bytes[at]! ^ 1, at, at + 1)])
+        await expect(readBackup(file('bad', bad), used)).rejects.toThrow(/checksum|not a Troupe backup/);
+    }
+  },
+  60_000,
+);
+
+test('an encrypted backup needs its own key', async () => {
+  const path = join(root, 'sealed');
+  await writeBackup(path, saved, key);
+  await expect(readBackup(path)).rejects.toThrow('it is encrypted');
+  await expect(readBackup(path, readKeyFile(file('other', 'o'.repeat(32))))).rejects.toThrow(
+    'not encrypted with',
+  );
+  expect(await readBackup(path, readKeyFile(file('crlf', `${'k'.repeat(32)}\r\n`)))).toEqual(saved);
+});
+
+test('a backup does not replace an unrelated file', async () => {
+  const path = file('notes', 'mine');
+  await expect(writeBackup(path, saved)).rejects.toThrow('exists and is not a Troupe backup');
+  expect(fs.readFileSync(path, 'utf8')).toBe('mine');
+});
+
+test('a key file must be a private file of sufficient length', () => {
+  expect(() => readKeyFile(file('short', 'password'))).toThrow('at least 32');
+  expect(() => readKeyFile(file('public', 'k'.repeat(32), 0o644))).toThrow('chmod 600');
+  expect(() => readKeyFile(root)).toThrow('regular file');
+});
+
+test.each<[Snapshot, boolean, string]>([
+  [snapshot(8, { a: 2, b: 5 }), true, 'missing (c)'],
+  [snapshot(5, { a: 2, b: 5 }), false, 'ends at revision 5'],
+  [snapshot(8, { b: 5 }), false, 'missing (a, c)'],
+  [snapshot(10, { b: 5, c: 10 }), false, 'missing (a)'],
+  [snapshot(9, { a: 2, b: 4, c: 9 }), false, 'older value (b)'],
+  [snapshot(9, { a: 2, b: 5, c: 9, d: 3 }), false, 'back after deletion (d)'],
+])('loss %# is named and classified', (found, isUnsyncedTail, text) => {
+  const checkpoint = { ...checkpointOf(snapshot(9, { a: 2, b: 5, c: 9 })), syncedRevision: 6 };
+  expect(findLoss(checkpoint, found)).toEqual({ isUnsyncedTail, description: expect.stringContaining(text) });
+});
+
+test('writes and compacted deletions after a checkpoint are never a loss', () => {
+  const random = seededRandom(1);
+  const keys: Record<string, number> = {};
+  const history: Snapshot[] = [];
+  for (let revision = 1; revision <= 200; revision += 1) {
+    const name = `k${Math.floor(random.next() * 12)}`;
+    if (random.next() < 0.4) delete keys[name];
+    else keys[name] = revision;
+    history.push(snapshot(revision, keys));
+    expect(history.flatMap((old) => findLoss(checkpointOf(old), history.at(-1)) ?? [])).toEqual([]);
+  }
+});
