@@ -81,14 +81,14 @@ export const API_MESSAGES: readonly MessageRow[] = [
   ),
   row(
     'delete',
-    'Ends it, with `gracePeriodSeconds` and `preconditions`.',
+    'Deletes it. `dryRun`, `gracePeriodSeconds`, `preconditions`, `propagationPolicy`.',
     'DeleteOptions or nothing',
     OBJECT,
   ),
   row('get', 'Reads it from the leader; with `resourceVersion`, as it was then.', 'nothing', OBJECT),
   row(
     'list',
-    'All of a namespace (`_`: all). `labelSelector`, `fieldSelector`, `limit`.',
+    'All of a namespace (`_`: all). `labelSelector`, `fieldSelector`, `limit`, `continue`, `resourceVersion`.',
     'nothing',
     'a List',
   ),

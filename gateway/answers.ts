@@ -102,7 +102,8 @@ export function refusalOf(error: unknown): ValueAnswer {
   const told = error instanceof TroupeError ? error : new TroupeError('INTERNAL', 'Internal error occurred');
   const { message = '', ...rest } = statusOf(told);
   // Whoever asks over HTTP knows nothing of subjects.
-  const status = { ...rest, message: message.replace(/^troupe\.\S+:/, 'the cluster does not answer:') };
+  const cause = told.code === 'TOO_LARGE' ? 'the object is too large:' : 'the cluster does not answer:';
+  const status = { ...rest, message: message.replace(/^troupe\.\S+:/, cause) };
   const seconds = Number(status.details?.retryAfterSeconds);
   return {
     status: status.code,

@@ -2,11 +2,13 @@
 // empty message that carries Troupe-End. Answers not yet taken are bounded; nothing is ever left out silently: a
 // lost connection, an overflow or silence ends the iteration with an error.
 import { fromStatus, isStatus, TroupeError } from '../schemas/errors.ts';
+import { BoundedQueue } from './bounded-queue.ts';
 import { HEADER } from './envelope.ts';
 import type { Bus, Clock, Message, StreamOptions, Timer } from './ports.ts';
 
 /** Answers that may wait for the reader. */
 const MAX_WAITING = 65_536;
+const MAX_WAITING_BYTES = 64 * 1024 * 1024;
 const EMPTY = new Uint8Array(0);
 
 /** Sends when the iteration starts; sends `<reply>.cancel` when it is left before the end. */
@@ -18,7 +20,7 @@ export async function* answers(
   options: StreamOptions,
 ): AsyncGenerator<Message> {
   if (options.signal?.aborted) return;
-  const waiting: Message[] = [];
+  const waiting = new BoundedQueue<Message>(MAX_WAITING, MAX_WAITING_BYTES);
   let failure: TroupeError | undefined;
   let ended = false;
   let wake: (() => void) | undefined;
@@ -30,8 +32,7 @@ export async function* answers(
   const stop = () => wake?.();
   const take = (message: Message) => {
     heardAt = clock.monotonic();
-    if (waiting.length < MAX_WAITING) waiting.push(message);
-    else
+    if (!waiting.push(message, message.data.length))
       fail(new TroupeError('TOO_MANY_REQUESTS', `the answers of ${subject} come faster than they are read`));
     wake?.();
   };
@@ -39,11 +40,9 @@ export async function* answers(
   options.signal?.addEventListener('abort', stop);
   try {
     channel.send();
-    for (let next = 0; !options.signal?.aborted; ) {
-      const message = waiting[next];
+    while (!options.signal?.aborted) {
+      const message = waiting.shift();
       if (message) {
-        next += 1;
-        if (next === waiting.length) next = waiting.length = 0;
         if (isEnd(message)) {
           ended = true;
           return throwEnd(message);

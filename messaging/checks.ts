@@ -4,8 +4,13 @@ import { TroupeError } from '../schemas/errors.ts';
 import type { Headers } from './ports.ts';
 import { PREFIX } from './subjects.ts';
 
-/** NATS' default `max_payload`; headers count too. */
-export const MAX_PAYLOAD_BYTES = 1_048_576;
+/** `max_payload` of the servers that Troupe starts: 1 MiB of any text fits, even with every character escaped. */
+export const OWN_MAX_PAYLOAD_BYTES = 8 * 1_048_576;
+
+/** The end of a TOO_LARGE message, if a server setting would help. */
+export function payloadAdvice(maxPayloadBytes: number): string {
+  return maxPayloadBytes < OWN_MAX_PAYLOAD_BYTES ? '; set "max_payload: 8MB" on the NATS servers' : '';
+}
 
 /** Well within NATS' default `max_control_line` of 4096 bytes, which also holds the reply subject. */
 const MAX_SUBJECT = 2_048;
@@ -89,6 +94,6 @@ export function checkSize(
   if (size <= limitBytes) return;
   throw new TroupeError(
     'TOO_LARGE',
-    `${what}: ${size} bytes are more than the ${limitBytes} that NATS carries`,
+    `${what}: ${size} bytes are more than the ${limitBytes} that NATS carries${payloadAdvice(limitBytes)}`,
   );
 }

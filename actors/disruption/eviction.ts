@@ -1,6 +1,8 @@
 // The verb `evict` of pods: a pod is asked to leave, which its disruption budget may refuse. The budget is asked first
 // and grants by its own commit; then the pod is told. Repeating it does no harm: a pod is granted to leave once.
+
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
+import { checkedOptions, deleteOptionsOf, type Options } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { matches } from '../../schemas/selector.ts';
@@ -15,18 +17,18 @@ import type { ClaimAnswer } from './events.ts';
 interface DeleteOptions {
   readonly gracePeriodSeconds?: number;
   readonly preconditions?: { readonly uid?: string; readonly resourceVersion?: string };
-  readonly dryRun?: readonly string[];
+  readonly dryRun: boolean;
 }
 
 const VIOLATES = "Cannot evict pod as it would violate the pod's disruption budget.";
 const BUDGETS = 'poddisruptionbudgets';
 
 /** The body is a `policy/v1` Eviction, or nothing. Errors: `TOO_MANY_REQUESTS` when the budget refuses. */
-export const evictPod: OwnVerb = async (id, given, host) => {
-  const options = optionsOf(id, given);
+export const evictPod: OwnVerb = async (id, given, host, request) => {
+  const options = optionsOf(id, given, request.options);
   const { pod, revision } = await podAt(id, host);
   checkPreconditions(options, id, pod, revision);
-  const isDryRun = options.dryRun?.includes('All') === true;
+  const isDryRun = options.dryRun;
   if (isBudgeted(pod)) await claim(id, pod, host, isDryRun);
   const { gracePeriodSeconds: graceSeconds } = options;
   if (!isDryRun) {
@@ -42,7 +44,7 @@ export const evictPod: OwnVerb = async (id, given, host) => {
   return { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Success', code: 201 };
 };
 
-function optionsOf({ name, namespace }: ActorId, given: unknown): DeleteOptions {
+function optionsOf({ name, namespace }: ActorId, given: unknown, header: Options | undefined): DeleteOptions {
   const body = (given ?? {}) as {
     kind?: string;
     metadata?: KubeObject['metadata'];
@@ -56,7 +58,12 @@ function optionsOf({ name, namespace }: ActorId, given: unknown): DeleteOptions 
   if (isOther(metadata?.name, name) || isOther(metadata?.namespace, namespace)) {
     throw new TroupeError('BAD_REQUEST', 'name in URL does not match name in Eviction object');
   }
-  const grace = body.deleteOptions?.gracePeriodSeconds;
+  checkedOptions('Eviction', body, ['apiVersion', 'kind', 'metadata', 'deleteOptions']);
+  const options = deleteOptionsOf(body.deleteOptions, header);
+  if ((options.propagationPolicy ?? 'Background') !== 'Background') {
+    throw new TroupeError('BAD_REQUEST', 'an eviction supports only the propagationPolicy "Background"');
+  }
+  const grace = (options as DeleteOptions).gracePeriodSeconds;
   if (grace !== undefined && !(Number.isSafeInteger(grace) && grace >= 0)) {
     const path = 'deleteOptions.gracePeriodSeconds';
     throw new TroupeError(
@@ -64,7 +71,7 @@ function optionsOf({ name, namespace }: ActorId, given: unknown): DeleteOptions 
       `${path}: Invalid value: ${JSON.stringify(grace)}: must be greater than or equal to 0`,
     );
   }
-  return body.deleteOptions ?? {};
+  return options;
 }
 
 async function podAt(id: ActorId, host: Host): Promise<{ pod: KubeObject; revision: number }> {

@@ -20,6 +20,7 @@
 // receivers refuse one lower than they have seen: what a deposed owner still sends is not obeyed.
 //
 // An exception from the machine is not an answer but a fault: the state is kept and supervision.ts judges.
+
 import { asTroupeError, HEADER } from '../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
@@ -33,6 +34,7 @@ import { Fences } from './fences.ts';
 import { HeldRecord } from './held-record.ts';
 import { type Mail, Mailbox } from './mailbox.ts';
 import { type ActorRecord, present, stateOf } from './record.ts';
+import { checkObjectSize } from './sizes.ts';
 import type { Stepper } from './step.ts';
 import { Supervision } from './supervision.ts';
 
@@ -214,10 +216,21 @@ export class Activation {
 
   /** `former`: decided without what has been claimed since, for an object with the same uid. */
   private decide(mail: Mail, given: Given, former?: Decision): Decision {
-    const { clock, random } = this.host.world;
+    const { bus, clock, random } = this.host.world;
     const { id, definition, stepper } = this;
     const newUid = () => former?.record?.object.metadata.uid ?? random.uuid();
-    return decide(mail, this.held.now, { id, definition, stepper, ...given, newUid, nowMs: clock.now() });
+    const decision = decide(mail, this.held.now, {
+      id,
+      definition,
+      stepper,
+      ...given,
+      newUid,
+      nowMs: clock.now(),
+    });
+    if (decision.object && mail.event.type !== 'object.delete') {
+      checkObjectSize(id, this.held.now?.record.object, decision.object, bus.maxPayloadBytes);
+    }
+    return decision;
   }
 
   /** Reads the record; an unsettled one is asked what it wants, since its last host may have died on the way. */

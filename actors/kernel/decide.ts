@@ -5,6 +5,7 @@ import type { AnyEventObject } from 'xstate';
 import { asTroupeError, HEADER } from '../../messaging/envelope.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import type { Headers } from '../../messaging/ports.ts';
+import { deleteOptionsOf, isDryRun } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { timestamp } from '../../schemas/time.ts';
@@ -12,7 +13,6 @@ import type { Admitted } from './admission.ts';
 import type { ActorDefinition } from './definition.ts';
 import type { Mail } from './mailbox.ts';
 import { type ActorRecord, type ActorState, fencesAfter, requestsAfter, stateOf } from './record.ts';
-import { isDryRun } from './requests.ts';
 import { deadlinesHere, isAhead } from './set-clocks.ts';
 import type { Effect, Step, Stepper } from './step.ts';
 import { notFound, performVerb, VERBS, type Verb, type VerbOutcome, type VerbRequest } from './verbs.ts';
@@ -114,7 +114,7 @@ function decideVerb(verb: Verb, mail: Mail, loaded: Loaded | undefined, context:
   if (verb === 'create' && loaded?.record.actor.createdBy === mail.id) {
     return { ...nothing(undefined), object: loaded.record.object };
   }
-  const dryRun = isDryRun(mail.options);
+  const dryRun = isDryRun(verb === 'delete' ? deleteOptionsOf(mail.event.body, mail.options) : mail.options);
   const outcome = outcomeOf(verb, mail, loaded, context);
   const headers: Record<string, string> = { [HEADER.result]: outcome.result };
   if (outcome.warnings.length > 0) headers[HEADER.warning] = JSON.stringify(fewOf(outcome.warnings));

@@ -69,7 +69,7 @@ export type OwnVerb = (
   id: ActorId,
   body: unknown,
   host: Host,
-  request: Pick<Sender, 'id'>,
+  request: Pick<Sender, 'id' | 'options'>,
 ) => Promise<unknown>;
 
 /** Throws when a write exceeds a limit of the cluster. `before` is undefined for a new object. */

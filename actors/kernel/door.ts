@@ -1,6 +1,7 @@
 // The public door: the API's verbs as a NATS micro service, JSON in and JSON out. Any host serves any request: writes
 // go to the actor's mailbox, reads where reads.ts looks, streams to the node that runs the pod. It keeps no state of
 // its own.
+
 import { sharedEnding } from '../../messaging/ending.ts';
 import {
   asTroupeError,
@@ -14,6 +15,7 @@ import {
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import type { Bucket, Headers, Message, Subscription } from '../../messaging/ports.ts';
 import { type ApiAddress, parseApi } from '../../messaging/subjects.ts';
+import { checkedOptions, deleteOptionsOf } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { KINDS } from '../../schemas/kinds.ts';
@@ -28,7 +30,8 @@ import { writeNodeEvent } from './node-events.ts';
 import type { NodeRules } from './node-rules.ts';
 import { Reads, type Reply } from './reads.ts';
 import { decodeRecord } from './record.ts';
-import { idOf, numberOf, optionsOf } from './requests.ts';
+import { apiOptionsOf, idOf, numberOf, type Options } from './requests.ts';
+import { checkKindSize } from './sizes.ts';
 import { streamOrder } from './streams.ts';
 import { usageReply } from './usage.ts';
 import { checkDepth, notFound, VERBS } from './verbs.ts';
@@ -44,6 +47,9 @@ export interface DoorOptions {
 const READS = ['get', 'list', 'watch', 'usage', 'logs', 'exec', 'attach', 'portforward'] as const;
 /** Verbs that may be about many objects. */
 const MANY = new Set(['list', 'watch', 'usage']);
+/** Requests up to this size are served while large ones are refused, so that nodes and reads keep working. */
+const SMALL_REQUEST_BYTES = 16 * 1024;
+
 export class Door {
   private readonly options: DoorOptions;
   private readonly kinds: ReadonlyMap<string, Kind>;
@@ -55,6 +61,7 @@ export class Door {
   private service: Subscription | undefined;
   /** Requests that have not been answered; streams are not among them. */
   private readonly underWay = new Set<Promise<void>>();
+  private requestBytes = 0;
 
   constructor(options: DoorOptions) {
     this.options = options;
@@ -108,7 +115,18 @@ export class Door {
   }
 
   private begin(message: Message): void {
-    const answered = this.receive(message).finally(() => this.underWay.delete(answered));
+    const bytes = message.data.length;
+    const limit = this.options.host.limits.requestBytes * (bytes > SMALL_REQUEST_BYTES ? 1 : 2);
+    if (this.requestBytes + bytes > limit) {
+      const text = `the host is working on ${this.requestBytes} bytes of requests; try again later`;
+      this.refuse(message, new TroupeError('TOO_MANY_REQUESTS', text, { details: { retryAfterSeconds: 1 } }));
+      return;
+    }
+    this.requestBytes += bytes;
+    const answered = this.receive(message).finally(() => {
+      this.requestBytes -= bytes;
+      this.underWay.delete(answered);
+    });
     if (!isStreamed(message.subject)) this.underWay.add(answered);
   }
 
@@ -140,13 +158,15 @@ export class Door {
 
   private async answer(address: ApiAddress, message: Message): Promise<Reply | undefined> {
     const kind = this.kindOf(address);
-    const options = optionsOf(message.headers) ?? {};
+    const options = apiOptionsOf(address.verb, message);
     const { node } = address;
     if (node !== undefined) {
       const epoch = numberOf(message.headers[HEADER.epoch]);
       const asked = { ...address, options, body: decode(message.data), epoch };
       await this.options.nodeRules!.mayAsk(node, asked);
       if (kind.plural === 'events' && address.verb !== 'get') {
+        checkedOptions('events', options);
+        checkKindSize(address, message.data.length);
         return { value: await writeNodeEvent(this.options.events, node, asked) };
       }
     }
@@ -154,7 +174,7 @@ export class Door {
       case 'get':
         return this.reads.get(address, options);
       case 'list':
-        return this.reads.list(kind, criteriaOf(kind, address.namespace, options));
+        return this.reads.list(kind, criteriaOf(kind, address.namespace, options), options);
       case 'watch': {
         const given = { message, signal: this.closing.signal };
         await this.reads.watch(kind, criteriaOf(kind, address.namespace, options), options, given);
@@ -169,7 +189,7 @@ export class Door {
       case 'usage':
         return usageReply(this.options.host, kind, address, options);
       default:
-        if (this.own.has(address.verb)) return this.performOwn(address, message);
+        if (this.own.has(address.verb)) return this.performOwn(address, message, options);
         await this.write(kind, address, message, options);
         return undefined;
     }
@@ -195,13 +215,13 @@ export class Door {
   }
 
   /** A verb that only kinds have that say so. */
-  private async performOwn({ verb, ...id }: ApiAddress, message: Message): Promise<Reply> {
+  private async performOwn({ verb, ...id }: ApiAddress, message: Message, options: Options): Promise<Reply> {
     const { definitions, host } = this.options;
     const perform = definitions.find(({ kind }) => kind.plural === id.plural)?.verbs?.[verb];
     if (!perform) throw new TroupeError('UNSUPPORTED', `${id.plural} have no ${verb}`);
     const body = decode(message.data);
     checkDepth(body);
-    return { value: await perform(id, body, host, { id: idOf(message.headers) }) };
+    return { value: await perform(id, body, host, { id: idOf(message.headers), options }) };
   }
 
   private async write(
@@ -217,8 +237,11 @@ export class Door {
     // Paused or cut off until now: what came meanwhile was asked of others, too, and may have been undone since.
     if (!host.isHeard) throw new TroupeError('UNAVAILABLE', `host "${host.name}" was away: ask again`);
     const { verb, plural, namespace } = address;
+    checkKindSize(address, message.data.length);
     const given = decode(message.data);
     checkDepth(given);
+    // A host of an older release, which may own the object, reads dryRun from the options only.
+    const deletion = verb === 'delete' ? { dryRun: deleteOptionsOf(given, options).dryRun } : {};
     const id = idOf(message.headers);
     const { name, body } = named(verb, address, given, id, (length) => host.world.random.token(length));
     const makes = verb === 'create' || verb === 'apply';
@@ -229,7 +252,7 @@ export class Door {
       {
         from: address.node === undefined ? 'api' : `node/${address.node}`,
         id,
-        options,
+        options: { ...options, ...deletion },
         withinMs: this.patienceOf(message),
       },
       (done) => this.respond(message, done),

@@ -27,6 +27,7 @@ export function mailOf(
     fence: numberOf(headers[HEADER.fence]),
     untilMs: timeoutMs === undefined ? undefined : monotonicMs + timeoutMs,
     options: optionsOf(headers),
+    sizeBytes: message.data.length,
     answer,
   };
 }

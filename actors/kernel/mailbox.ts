@@ -20,12 +20,17 @@ export interface Mail {
   /** When nobody waits for the answer any more, by this host's monotonic clock. */
   readonly untilMs?: number;
   readonly options?: Readonly<Record<string, unknown>>;
+  /** Its size on the bus. Absent for mail from this host, which bounds the bytes of API requests itself. */
+  readonly sizeBytes?: number;
   answer(answer: Answer): void;
 }
+
+const MAX_BYTES = 16 * 1024 * 1024;
 
 export class Mailbox {
   private readonly limit: number;
   private waiting: Mail[] = [];
+  private bytes = 0;
 
   constructor(limit: number) {
     this.limit = limit;
@@ -37,23 +42,27 @@ export class Mailbox {
 
   /** Takes the mail in, or answers it with TOO_MANY_REQUESTS. */
   push(mail: Mail): boolean {
-    if (this.waiting.length >= this.limit) {
-      const message = `the mailbox is full (${this.limit} messages wait)`;
+    if (this.waiting.length >= this.limit || this.bytes + (mail.sizeBytes ?? 0) > MAX_BYTES) {
+      const message = `the mailbox is full (${this.depth} messages wait)`;
       mail.answer({ ok: false, error: new TroupeError('TOO_MANY_REQUESTS', message) });
       return false;
     }
     this.waiting.push(mail);
+    this.bytes += mail.sizeBytes ?? 0;
     return true;
   }
 
   shift(): Mail | undefined {
-    return this.waiting.shift();
+    const mail = this.waiting.shift();
+    this.bytes -= mail?.sizeBytes ?? 0;
+    return mail;
   }
 
   /** Takes out all that wait, in order. */
   empty(): Mail[] {
     const all = this.waiting;
     this.waiting = [];
+    this.bytes = 0;
     return all;
   }
 }

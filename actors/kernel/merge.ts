@@ -7,6 +7,9 @@ import { isTooDeep } from '../../schemas/validate.ts';
 /** Where `apply` keeps the last document, under kubectl's own name, so that both can take turns. */
 export const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 
+/** Kubernetes' limit on annotations. A larger document is noted without values: only keys decide what is removed. */
+const MAX_NOTED_BYTES = 256 * 1024;
+
 type Json = Record<string, unknown>;
 
 /** RFC 7386: null removes, objects merge, everything else replaces. */
@@ -36,9 +39,21 @@ export function applyDocument(current: KubeObject, document: KubeObject, noted =
 export function withLastApplied(object: KubeObject, document: KubeObject): KubeObject {
   const annotations = {
     ...object.metadata.annotations,
-    [LAST_APPLIED]: `${JSON.stringify(bare(document))}\n`,
+    [LAST_APPLIED]: `${noteOf(bare(document))}\n`,
   };
   return { ...object, metadata: { ...object.metadata, annotations } };
+}
+
+function noteOf(document: KubeObject): string {
+  const text = JSON.stringify(document);
+  if (Buffer.byteLength(text) <= MAX_NOTED_BYTES) return text;
+  const keysOf = (values: unknown) =>
+    isPlain(values) ? Object.fromEntries(Object.keys(values).map((key) => [key, ''])) : values;
+  return JSON.stringify({
+    ...document,
+    data: keysOf(document.data),
+    binaryData: keysOf(document.binaryData),
+  });
 }
 
 function bare(document: KubeObject): KubeObject {

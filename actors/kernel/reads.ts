@@ -9,12 +9,15 @@ import type { Bucket, Entry, Headers, Message } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { type BucketReader, EventReader } from './event-reader.ts';
+import { Snapshot } from './history.ts';
 import type { Host } from './host.ts';
-import { type Criteria, listOf } from './listing.ts';
+import type { Criteria } from './listing.ts';
+import { Pager, positionOf } from './paging.ts';
 import { decodeRecord, present } from './record.ts';
 import type { Options } from './requests.ts';
 import { notFound } from './verbs.ts';
-import { View } from './view.ts';
+import type { View } from './view.ts';
 import { streamWatch } from './watching.ts';
 
 export interface Reply {
@@ -24,25 +27,27 @@ export interface Reply {
 
 /** Of a message's bytes, what a list may fill; the rest is for its frame. */
 const LIST_SHARE = 0.9;
+/** Larger pages would keep the host from other work for too long. */
+const PAGE_BYTES = 1_048_576;
 const DEPOSED_FIRST_MS = 25;
 /** Even a store that has been silent is given so long: it may be back. */
 const LEAST_PATIENCE_MS = 100;
 
 export class Reads {
   private readonly host: Host;
-  private readonly events: Bucket;
+  private readonly events: EventReader;
+  private readonly pager = new Pager();
   /** Questions to the store that are under way, and since when it has answered none: others need not find out anew. */
   private asked = 0;
   private silentSince: number | undefined;
-  private eventView: Promise<View> | undefined;
 
   constructor(host: Host, events: Bucket) {
     this.host = host;
-    this.events = events;
+    this.events = new EventReader(events, host.world, host.limits);
   }
 
   close(): void {
-    void this.eventView?.then((view) => view.stop()).catch(() => {});
+    this.events.close();
   }
 
   async get(id: ActorId, options: Options): Promise<Reply> {
@@ -61,7 +66,7 @@ export class Reads {
    * A leader that stood still answers from what it had, for as long as it has not heard that there is another: a tenth
    * of a second, seldom more. Where this host has seen a newer value, it is asked again.
    */
-  private async newest(id: ActorId, bucket: Bucket): Promise<Entry | undefined> {
+  private async newest(id: ActorId, bucket: BucketReader): Promise<Entry | undefined> {
     const { world, limits, view } = this.host;
     const key = keyOf(id);
     const until = world.clock.monotonic() + limits.newestMs;
@@ -79,32 +84,69 @@ export class Reads {
     return (await this.get(id, {})).value as KubeObject;
   }
 
-  async list(kind: Kind, criteria: Criteria): Promise<Reply> {
-    const view = await this.viewOf(kind);
-    const late = await this.reachNewest(view, kind);
-    const value = listOf(kind, view, criteria, this.host.world.bus.maxPayloadBytes * LIST_SHARE);
+  /** One page. Errors: `GONE` for an expired snapshot, `TIMEOUT` for a resource version in the future. */
+  async list(kind: Kind, criteria: Criteria, options: Options): Promise<Reply> {
+    const { bus, clock } = this.host.world;
+    const position = positionOf(options.continue, kind.plural);
+    const version = Number(options.resourceVersion ?? 0);
+    const isExact = options.resourceVersionMatch === 'Exact';
+    if (position && (version > 0 || options.resourceVersionMatch)) {
+      throw new TroupeError(
+        'BAD_REQUEST',
+        'resourceVersion and resourceVersionMatch cannot be set with continue',
+      );
+    }
+    if (isExact && version === 0) {
+      throw new TroupeError('BAD_REQUEST', 'resourceVersionMatch "Exact" needs a resourceVersion above 0');
+    }
+    const exact = isExact ? version : position?.revision;
+    const least = exact ?? version;
+    const { view, late } = await this.caughtUp(kind, least);
+    if (view.revision < least) throw late ?? tooLarge(position ? 'GONE' : 'TIMEOUT', least, view);
+    const value = this.pager.page(new Snapshot(view, kind, exact ?? view.revision, clock.monotonic()), {
+      criteria,
+      after: position?.after,
+      limit: Number(options.limit ?? 0),
+      maxBytes: Math.min(PAGE_BYTES, bus.maxPayloadBytes) * LIST_SHARE,
+    });
     return late ? { value, headers: aged(view.revision) } : { value };
   }
 
   /** Ends with the client, or with `signal`. */
   async watch(kind: Kind, criteria: Criteria, options: Options, given: Sent): Promise<void> {
     const { bus, clock, random } = this.host.world;
-    const from = resumeFrom(options.resourceVersion);
-    const view = await this.viewOf(kind);
-    await this.reachNewest(view, kind);
-    await streamWatch({ kind, view, criteria, ...given, id: random.uuid(), from, bus, clock });
+    if (options.resourceVersionMatch === 'Exact') {
+      throw new TroupeError('BAD_REQUEST', 'resourceVersionMatch "Exact" is not supported for a watch');
+    }
+    const version = Number(options.resourceVersion ?? 0);
+    const { view, late } = await this.caughtUp(kind, version);
+    // The store never issued this revision, as after a restore. Waiting for it would skip the changes until then.
+    if (view.revision < version) throw late ?? tooLarge('GONE', version, view);
+    const isInitial = options.sendInitialEvents ?? version === 0;
+    const from = isInitial ? 'objects' : version || 'now';
+    const timeoutMs = Number(options.timeoutSeconds ?? 0) * 1_000 || Number.POSITIVE_INFINITY;
+    await streamWatch({ kind, view, criteria, ...given, id: random.uuid(), from, timeoutMs, bus, clock });
   }
 
-  private bucketOf(plural: string): Bucket {
+  private bucketOf(plural: string): BucketReader {
     return plural === 'events' ? this.events : this.host.bucket;
   }
 
-  /** Resolves to why the view could not be brought up to date, if so. */
-  private async reachNewest(view: View, kind: Kind): Promise<TroupeError | undefined> {
+  /** The view once it has all that is stored, after a short wait for `least`. `late`: why it may be out of date. */
+  private async caughtUp(kind: Kind, least: number): Promise<{ view: View; late?: TroupeError }> {
+    const isEvents = kind.plural === 'events';
+    const view = isEvents ? await this.events.view() : this.host.view;
     const newest = await this.inTime(this.bucketOf(kind.plural).lastRevision());
-    if (newest.late) return newest.late;
+    if (newest.late) return { view, late: newest.late };
+    const checkOpen = async () => {
+      if (view !== (await this.events.startedView))
+        throw new TroupeError('UNAVAILABLE', 'Events are being reloaded');
+    };
+    if (isEvents) await checkOpen();
     await view.reach(newest.value);
-    return undefined;
+    if (view.revision < least) await view.reach(least, this.host.limits.futureRevisionMs).catch(() => {});
+    if (isEvents) await checkOpen();
+    return { view };
   }
 
   /** What the store answers; late when it does not answer soon and this host has been listening all along. */
@@ -149,30 +191,11 @@ export class Reads {
 
   /** The object as this host has seen it; `why` when it has not. */
   private async remembered(id: ActorId, revision: number, why: TroupeError): Promise<Reply> {
-    const view = id.plural === 'events' ? await this.eventView : this.host.view;
+    const view = id.plural === 'events' ? await this.events.startedView : this.host.view;
     const seen = view?.get(keyOf(id));
     if (!view || !seen || (revision > 0 && seen.revision !== revision)) throw why;
     const value = present(seen.record.object, seen.revision);
     return revision > 0 ? { value } : { value, headers: aged(view.revision) };
-  }
-
-  private viewOf(kind: Kind): Promise<View> {
-    const { host, events } = this;
-    if (kind.plural !== 'events') return Promise.resolve(host.view);
-    this.eventView ??= (async () => {
-      const { clock, trace } = host.world;
-      const view = new View({ bucket: events, clock, trace, backlog: host.limits.watchBacklog });
-      try {
-        await view.start();
-      } catch (error) {
-        // The next one who asks tries again.
-        view.stop();
-        this.eventView = undefined;
-        throw error;
-      }
-      return view;
-    })();
-    return this.eventView;
   }
 }
 
@@ -191,9 +214,9 @@ function aged(revision: number): Headers {
   return { [HEADER.warning]: JSON.stringify([text]) };
 }
 
-/** The revision to resume a watch behind; none, or Kubernetes' "0": from all there is. */
-function resumeFrom(version: unknown): number | undefined {
-  const revision = Number(version ?? 0);
-  if (Number.isSafeInteger(revision) && revision >= 0) return revision === 0 ? undefined : revision;
-  throw new TroupeError('BAD_REQUEST', `resourceVersion: Invalid value: ${JSON.stringify(version)}`);
+/** client-go recognises the cause and lists again without a resource version. */
+function tooLarge(code: 'GONE' | 'TIMEOUT', revision: number, view: View): TroupeError {
+  const message = 'Too large resource version';
+  const details = { causes: [{ reason: 'ResourceVersionTooLarge', message, field: '' }] };
+  return new TroupeError(code, `${message}: ${revision}, current: ${view.revision}`, { details });
 }

@@ -1,13 +1,17 @@
 // What the headers of a message say, read with suspicion: anybody may send anything. Every refusal is BAD_REQUEST.
-import { HEADER } from '../../messaging/envelope.ts';
-import type { Headers } from '../../messaging/ports.ts';
+
+import { decode, HEADER } from '../../messaging/envelope.ts';
+import type { Headers, Message } from '../../messaging/ports.ts';
+import { checkedOptions, HEADER_OPTIONS, joinOptions, type Options } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
 /** Ids and senders are kept in records; longer ones would fill them. */
 const MAX_ID = 256;
 const MAX_SENDER = 1_024;
 
-export type Options = Readonly<Record<string, unknown>>;
+const READ_VERBS = new Set(['get', 'list', 'watch', 'usage', 'why', 'measure']);
+
+export type { Options };
 
 /** The options of a verb; undefined when none are given. */
 export function optionsOf(headers: Headers): Options | undefined {
@@ -40,16 +44,12 @@ export function numberOf(text: string | undefined): number | undefined {
   return Number.isFinite(value) ? value : undefined;
 }
 
-/** True for a request that is to change nothing. What is not understood is refused, since it may have meant that. */
-export function isDryRun(options: Options | undefined): boolean {
-  const asked = options?.dryRun ?? false;
-  const given = Array.isArray(asked) ? (asked.length === 0 ? false : asked[0]) : asked;
-  if (given === true || given === 'All') return true;
-  if (given === false || given === '') return false;
-  throw new TroupeError(
-    'BAD_REQUEST',
-    `dryRun: Invalid value: ${JSON.stringify(asked)}: must be "All" or true`,
-  );
+/** The checked options of an API request. A read may carry them in its body as well as in the header. */
+export function apiOptionsOf(verb: string, { headers, data }: Message): Options {
+  const known = Object.hasOwn(HEADER_OPTIONS, verb) ? HEADER_OPTIONS[verb] : [];
+  const options = checkedOptions(verb, optionsOf(headers), known);
+  if (options.force && !options.serverSide) throw new TroupeError('BAD_REQUEST', 'force needs serverSide');
+  return READ_VERBS.has(verb) ? joinOptions(checkedOptions(verb, decode(data), known), options) : options;
 }
 
 function bounded(headers: Headers, name: string, most: number): string | undefined {

@@ -1,5 +1,6 @@
 // What the door passes on to a node that is to open a stream: which node, which pod, which container. Pure; refuses in
 // Kubernetes' words what no node could do.
+import { checkedOptions, STREAM_OPTIONS } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 
@@ -18,7 +19,9 @@ export function streamOrder(verb: string, pod: KubeObject, asked: unknown): { no
   if (asked !== undefined && (typeof asked !== 'object' || asked === null || Array.isArray(asked))) {
     throw bad('the body of the request must be an object');
   }
-  const given = (asked ?? {}) as { readonly container?: unknown };
+  // The subject names the pod, whatever the body says.
+  const options = { ...asked, uid: undefined, namespace: undefined, name: undefined };
+  const given = checkedOptions(verb, options, STREAM_OPTIONS[verb]);
   const target = { ...given, uid, namespace, name };
   const body =
     verb === 'portforward' ? target : { ...target, container: containerOf(pod, spec, given.container) };

@@ -1,17 +1,18 @@
 // What the API's verbs do to an object: create, apply, replace, patch, delete. Pure: the record before and the request
 // give the object after and the event the actor's machine hears. Kubernetes' rules for metadata live here, once, for
 // every kind: uid, generation, timestamps, finalizers, resourceVersion.
+
 import type { ActorId } from '../../messaging/identity.ts';
+import { deleteOptionsOf } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject, ObjectMeta } from '../../schemas/object.ts';
-import { orThrow } from '../../schemas/or-throw.ts';
 import { timestamp } from '../../schemas/time.ts';
-import { isTooDeep, MAX_DEPTH, validate } from '../../schemas/validate.ts';
+import { isTooDeep, MAX_DEPTH } from '../../schemas/validate.ts';
 import { type Admitted, keepAdmitted } from './admission.ts';
 import type { ActorDefinition } from './definition.ts';
 import { applyDocument, mergePatch, sameJson, withLastApplied } from './merge.ts';
 import { applyAsOwner, checkManager, noteUpdate, UNKNOWN_MANAGER } from './ownership/apply.ts';
+import { check, checkChanged } from './validation.ts';
 
 /** Events that every actor understands; the kernel turns them into `object.created`, `.changed`, `.deleted`. */
 export const VERBS = ['create', 'apply', 'replace', 'patch', 'delete'] as const;
@@ -75,7 +76,7 @@ export function performVerb(request: VerbRequest, context: VerbContext): VerbOut
   if (subresource !== undefined && (subresource !== 'status' || verb !== 'patch')) {
     throw new TroupeError('UNSUPPORTED', `${verb} of the subresource ${JSON.stringify(subresource)}`);
   }
-  if (verb === 'delete') return remove(body, context);
+  if (verb === 'delete') return remove(deleteOptionsOf(body, request.options), context);
   if (verb === 'patch') {
     const current = existing(context);
     if (typeof body !== 'object' || body === null || Array.isArray(body)) {
@@ -83,10 +84,12 @@ export function performVerb(request: VerbRequest, context: VerbContext): VerbOut
     }
     checkUid((body as Partial<KubeObject>).metadata?.uid, current.object);
     checkRevision(request.options.resourceVersion, context);
+    checkRevision((body as Partial<KubeObject>).metadata?.resourceVersion, context);
     if (subresource) return changeStatus(body as Partial<KubeObject>, request, context);
     return change(mergePatch(current.object, body) as KubeObject, request, context);
   }
   const document = documentOf(body, context);
+  checkRevision(request.options.resourceVersion, context);
   if (verb === 'apply' && request.options.serverSide) return applyOwned(document, request, context);
   if (verb === 'create' || (verb === 'apply' && !context.current))
     return create(verb, document, request, context);
@@ -155,7 +158,7 @@ function change(wanted: KubeObject, request: VerbRequest, context: VerbContext):
   if (keep.kind !== before.kind || keep.apiVersion !== before.apiVersion) {
     throw new TroupeError('BAD_REQUEST', 'the kind and apiVersion of an object cannot be changed');
   }
-  const checked = check(keep, request, context.definition.kind);
+  const checked = checkChanged(keep, before, request, context.definition.kind);
   const own = {
     ...checked.object,
     metadata: keepOwn(checked.object, before).metadata,
@@ -190,7 +193,7 @@ function changeStatus(
     throw new TroupeError('UNSUPPORTED', `the status of ${id.plural} cannot be changed by users`);
   }
   const wanted = mergePatch(before, { status: patch.status ?? {} }) as KubeObject;
-  const { object: checked, warnings } = check(wanted, request, definition.kind);
+  const { object: checked, warnings } = checkChanged(wanted, before, request, definition.kind);
   const object = { ...before, status: checked.status };
   definition.checkStatus(before, object);
   const isSame = sameJson(object.status, before.status);
@@ -276,7 +279,7 @@ export function checkDepth(body: unknown): void {
 
 function checkRevision(expected: string | undefined, context: VerbContext): void {
   const current = context.current;
-  if (!expected || !current || expected === String(current.revision)) return;
+  if (!expected || !current || String(expected) === String(current.revision)) return;
   const { plural, name } = context.id;
   const message =
     `Operation cannot be fulfilled on ${plural} "${name}": the object has been modified; ` +
@@ -306,16 +309,6 @@ function documentOf(body: unknown, context: VerbContext): KubeObject {
     throw new TroupeError('BAD_REQUEST', `${text} (${id.namespace})`);
   }
   return { ...given, metadata } as KubeObject;
-}
-
-function check(
-  object: KubeObject,
-  request: VerbRequest,
-  kind: Kind,
-): { object: KubeObject; warnings: string[] } {
-  const checked = orThrow(validate(object, { strict: request.options.fieldValidation === 'Strict', kind }));
-  const warnings = request.options.fieldValidation === 'Ignore' ? [] : checked.warnings;
-  return { object: checked.object, warnings };
 }
 
 function stripOwn(object: KubeObject): KubeObject {

@@ -1,6 +1,8 @@
 // The verb `scale` of what has replicas: how many there are to be, read and written as a Scale of autoscaling/v1,
 // whatever the kind. Who scales need not know the rest of the object.
+
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
+import { joinOptions } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
@@ -28,7 +30,7 @@ export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router }
   const { metadata = {}, spec } = checked(id, body as Asked);
   const { uid, resourceVersion } = metadata;
   const patch = { ...(uid && { metadata: { uid } }), spec: { replicas: spec!.replicas } };
-  const options = { ...(resourceVersion && { resourceVersion }) };
+  const options = joinOptions(resourceVersion ? { resourceVersion } : {}, request.options ?? {});
   const sender = { from: 'api', options, ...(request.id !== undefined && { id: request.id }) };
   const { value } = await router.ask(id, { type: 'object.patch', body: patch }, sender);
   return scaleOf(value as KubeObject);

@@ -7,7 +7,7 @@ import type { ValueAnswer } from '../answers.ts';
 import type { GatewayLimits } from '../limits.ts';
 import type { Asked } from '../request.ts';
 import { formOf } from './form.ts';
-import { pagesOf, wholeOf } from './read.ts';
+import { booleanOf, listOptionsOf, wholeOf } from './read.ts';
 import type { Target } from './target.ts';
 import { isTrial } from './write.ts';
 
@@ -37,17 +37,12 @@ export async function deleteCollection(
   { deletionsAtOnce }: GatewayLimits,
 ): Promise<ValueAnswer> {
   const order = await orderOf(asked);
-  const items: KubeObject[] = [];
-  let metadata = {};
-  for await (const page of pagesOf(client, id, asked.query)) {
-    metadata = { resourceVersion: page.metadata.resourceVersion };
-    items.push(...page.items);
-  }
+  const { metadata, items } = (await client.door.list(id, listOptionsOf(asked.query), asked.signal)).list;
   const left = [...items];
   const worker = async () => {
     for (let object = left.shift(); object && !asked.signal.aborted; object = left.shift()) {
       const { name, namespace = '', uid } = object.metadata;
-      const one = { ...order, body: { ...order.body, preconditions: { uid } } };
+      const one = { ...order, body: { ...order.body, preconditions: { uid, ...order.body.preconditions } } };
       await deleted(client, { ...id, name, namespace }, one).catch((error: unknown) => {
         // Another one of that name has come since, or somebody else was faster.
         if (!hasCode(error, 'NOT_FOUND', 'CONFLICT')) throw error;
@@ -79,17 +74,18 @@ function isStaying({ metadata }: KubeObject): boolean {
 
 async function orderOf(asked: Asked): Promise<Order> {
   const { query } = asked;
-  const given = ((await asked.body()) ?? {}) as { dryRun?: unknown[] | null; orphanDependents?: boolean };
+  const given = ((await asked.body()) ?? {}) as { dryRun?: unknown };
   if (typeof given !== 'object' || Array.isArray(given)) {
     throw new TroupeError('BAD_REQUEST', 'the body of the request must be DeleteOptions');
   }
-  const { dryRun, orphanDependents, ...rest } = given;
-  const propagation = query.get('propagationPolicy') ?? (orphanDependents === true ? 'Orphan' : undefined);
+  const { dryRun, ...rest } = given;
+  const propagation = query.get('propagationPolicy');
   const body = {
     gracePeriodSeconds: wholeOf(query, 'gracePeriodSeconds'),
     ...(propagation && { propagationPolicy: propagation }),
+    orphanDependents: booleanOf(query, 'orphanDependents'),
     ...rest,
   };
-  const isDry = isTrial([...query.getAll('dryRun'), ...(dryRun ?? [])]);
+  const isDry = isTrial([...query.getAll('dryRun'), dryRun ?? []].flat());
   return { body, options: isDry ? { dryRun: true } : {} };
 }

@@ -10,9 +10,8 @@ import { unserved, type Words } from './target.ts';
 export async function answerMetrics({ door }: Client, asked: Asked, words: Words): Promise<ValueAnswer> {
   const { plural = '', namespace = '', name = '' } = words;
   if (plural !== 'pods' && (plural !== 'nodes' || namespace !== '')) throw unserved();
-  const { labelSelector } = selectorsOf(asked.query);
   const id = { plural, namespace, name };
-  const { value, warnings } = await door.ask('usage', id, { options: { labelSelector } });
+  const { value, warnings } = await door.ask('usage', id, { options: selectorsOf(asked.query) });
   if (name === '') return { value, warnings };
   const [one] = (value as MetricsList).items;
   if (!one) throw unserved();

@@ -54,13 +54,12 @@ async function scale({ door }: Client, asked: Asked, { id }: Target): Promise<Va
     // Who names none means the object as it will be.
     body.metadata = { ...body.metadata, resourceVersion: undefined };
   }
-  if (isTrial(asked.query.getAll('dryRun'))) return { value: body };
-  return { value: (await door.ask('scale', id, { body })).value };
+  return { value: (await door.ask('scale', id, { body, options: writeOptions(asked.query) })).value };
 }
 
 async function evict({ door }: Client, asked: Asked, { id }: Target): Promise<ValueAnswer> {
   const given = ((await asked.body()) ?? {}) as { deleteOptions?: { dryRun?: string[] } };
-  const words = [...asked.query.getAll('dryRun'), ...(given.deleteOptions?.dryRun ?? [])];
+  const words = [...asked.query.getAll('dryRun'), given.deleteOptions?.dryRun ?? []].flat();
   const deleteOptions = { ...given.deleteOptions, ...(isTrial(words) && { dryRun: ['All'] }) };
   const { value, warnings } = await door.ask('evict', id, { body: { ...given, deleteOptions } });
   return { status: 201, value, warnings };

@@ -10,6 +10,7 @@ import type { GatewayLimits } from '../limits.ts';
 import { patched } from '../patches/patched.ts';
 import { type Asked, mediaTypeOf } from '../request.ts';
 import { difference } from './difference.ts';
+import { booleanOf } from './read.ts';
 import type { Target } from './target.ts';
 import { writeOptions, written } from './write.ts';
 
@@ -32,7 +33,7 @@ export async function patchObject(
     door.ask('patch', target.id, { body, options: { ...options, resourceVersion } });
   if (type === MERGE) return written(asked, target, await send(patch, versionIn(patch)));
   if (type === APPLY) {
-    const owned = { ...options, serverSide: true, force: asked.query.get('force') === 'true' };
+    const owned = { ...options, serverSide: true, force: booleanOf(asked.query, 'force') };
     return written(asked, target, await door.ask('apply', target.id, { body: patch, options: owned }));
   }
   for (let attempt = 1; ; attempt += 1) {

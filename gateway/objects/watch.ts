@@ -1,15 +1,16 @@
 // watch: what is there, when that is asked for, and then every change, as lines of JSON. It ends when its time is
 // over, when nobody reads it, or when the cluster has been away for too long: clients then go on where they were.
-import type { Client, WatchEvent } from '../../messaging/client/index.ts';
+import type { Client, ObjectList } from '../../messaging/client/index.ts';
+import type { ActorId } from '../../messaging/identity.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { type LiveAnswer, type Outlet, refusalOf } from '../answers.ts';
+import { type LiveAnswer, refusalOf } from '../answers.ts';
 import type { GatewayLimits } from '../limits.ts';
 import type { Asked } from '../request.ts';
-import { type Form, formOf } from './form.ts';
-import { pagesOf, selectorsOf, wholeOf } from './read.ts';
+import { formOf } from './form.ts';
+import { booleanOf, selectorsOf, wholeOf } from './read.ts';
 import type { Target } from './target.ts';
 
 /** Marks the BOOKMARK behind what was there when the watch began. */
@@ -22,15 +23,21 @@ export interface WatchWorld {
   readonly limits: GatewayLimits;
 }
 
-/** Errors: `BAD_REQUEST`, `INVALID`. */
-export function watchObjects(world: WatchWorld, asked: Asked, { kind, id }: Target): LiveAnswer {
+/** Errors: `BAD_REQUEST`, `INVALID`; `TIMEOUT` for initial events at a resource version in the future. */
+export async function watchObjects(
+  world: WatchWorld,
+  asked: Asked,
+  { kind, id }: Target,
+): Promise<LiveAnswer> {
   const { client, clock, random, limits } = world;
   const { query } = asked;
-  const begin = beginningOf(query);
   const seconds = wholeOf(query, 'timeoutSeconds') ?? 0;
   const lastsMs = seconds > 0 ? seconds * 1_000 : limits.watchMs * (1 + random.next());
-  const isMarked = query.get('allowWatchBookmarks') === 'true';
+  const isMarked = booleanOf(query, 'allowWatchBookmarks');
   const form = formOf(asked, kind);
+  // Fixed before the response starts: a write that follows the response headers is never missed.
+  const start = await startOf(client, id, query);
+  const { resourceVersion } = start;
   return {
     type: 'application/json;stream=watch',
     async live(outlet) {
@@ -40,17 +47,14 @@ export function watchObjects(world: WatchWorld, asked: Asked, { kind, id }: Targ
       asked.signal.addEventListener('abort', stop);
       if (asked.signal.aborted) stop();
       try {
-        const shown = new Map<string, number>();
-        let { resourceVersion } = begin;
-        if (resourceVersion === undefined) {
-          const items = pagesOf(client, id, query);
-          resourceVersion = await showAll(items, { form, outlet, shown, signal: over.signal });
-          if (begin.isMarked) outlet.push(lineOf(form.event(bookmark(kind, resourceVersion, INITIAL_END))));
+        for await (const object of existing(client, id, query, start)) {
+          if (over.signal.aborted) return;
+          await outlet.send(lineOf(form.event({ type: 'ADDED', object })));
         }
+        if (start.isMarked) outlet.push(lineOf(form.event(bookmark(kind, resourceVersion, INITIAL_END))));
         const criteria = { ...selectorsOf(query), resourceVersion, signal: over.signal };
         for await (const event of client.door.changes(id, criteria)) {
-          if (event.type === 'BOOKMARK' ? isMarked : isNews(event, shown))
-            outlet.push(lineOf(form.event(event)));
+          if (event.type !== 'BOOKMARK' || isMarked) outlet.push(lineOf(form.event(event)));
         }
       } catch (error) {
         // An answer that has begun can tell only here what went wrong.
@@ -64,61 +68,58 @@ export function watchObjects(world: WatchWorld, asked: Asked, { kind, id }: Targ
   };
 }
 
-/** Without a revision what is there comes first. */
-function beginningOf(query: URLSearchParams): { resourceVersion?: string; isMarked: boolean } {
+interface Start {
+  /** Changes after this revision follow. */
+  readonly resourceVersion: string;
+  /** The next page of existing objects to send. */
+  page?: ObjectList;
+  /** A bookmark follows the existing objects. */
+  readonly isMarked?: boolean;
+}
+
+async function startOf({ door }: Client, id: ActorId, query: URLSearchParams): Promise<Start> {
   const revision = wholeOf(query, 'resourceVersion') ?? 0;
-  if (query.get('sendInitialEvents') === 'true') {
-    if (query.get('resourceVersionMatch') === 'NotOlderThan') return { isMarked: true };
-    const field = 'resourceVersionMatch';
-    const message = 'sendInitialEvents requires setting resourceVersionMatch to NotOlderThan';
-    throw new TroupeError(
-      'INVALID',
-      `ListOptions.meta.k8s.io "" is invalid: ${field}: Forbidden: ${message}`,
-      {
-        details: { causes: [{ reason: 'FieldValueForbidden', message: `Forbidden: ${message}`, field }] },
-      },
-    );
+  const sendInitialEvents = booleanOf(query, 'sendInitialEvents');
+  const match = query.get('resourceVersionMatch');
+  if (sendInitialEvents && match !== 'NotOlderThan') {
+    throw invalidMatch('sendInitialEvents requires setting resourceVersionMatch to NotOlderThan');
   }
-  return revision === 0 ? { isMarked: false } : { resourceVersion: String(revision), isMarked: false };
-}
-
-interface Showing {
-  readonly form: Form;
-  readonly outlet: Outlet;
-  /** Revisions of objects that are newer than the first page: their changes up to then are no news. */
-  readonly shown: Map<string, number>;
-  readonly signal: AbortSignal;
-}
-
-/** Page by page, no faster than it is read; resolves to the revision after which changes follow. */
-async function showAll(
-  pages: AsyncIterable<{ metadata: { resourceVersion: string }; items: KubeObject[] }>,
-  { form, outlet, shown, signal }: Showing,
-): Promise<string> {
-  let first: string | undefined;
-  for await (const { metadata, items } of pages) {
-    first ??= metadata.resourceVersion;
-    for (const object of items) {
-      if (signal.aborted) return first;
-      const revision = Number(object.metadata.resourceVersion);
-      if (revision > Number(first)) shown.set(nameOf(object), revision);
-      await outlet.send(lineOf(form.event({ type: 'ADDED', object })));
-    }
+  if (match && match !== 'NotOlderThan') throw invalidMatch('a watch supports only NotOlderThan');
+  if (sendInitialEvents ?? revision === 0) {
+    const options = { ...selectorsOf(query), resourceVersion: revision };
+    const page = (await door.ask('list', id, { options })).value as ObjectList;
+    return { resourceVersion: page.metadata.resourceVersion, page, isMarked: sendInitialEvents };
   }
-  return first!;
+  if (revision > 0) return { resourceVersion: String(revision) };
+  return { resourceVersion: (await door.list(id, { limit: 1 })).list.metadata.resourceVersion };
 }
 
-function isNews({ object }: WatchEvent, shown: ReadonlyMap<string, number>): boolean {
-  return shown.size === 0 || Number(object.metadata.resourceVersion) > (shown.get(nameOf(object)) ?? 0);
+function invalidMatch(why: string): TroupeError {
+  const [field, message] = ['resourceVersionMatch', `Forbidden: ${why}`];
+  return new TroupeError('INVALID', `ListOptions.meta.k8s.io "" is invalid: ${field}: ${message}`, {
+    details: { causes: [{ reason: 'FieldValueForbidden', message, field }] },
+  });
+}
+
+/** Holds one page at a time, and fetches the next when the client has read it. */
+async function* existing(
+  { door }: Client,
+  id: ActorId,
+  query: URLSearchParams,
+  start: Start,
+): AsyncGenerator<KubeObject> {
+  while (start.page) {
+    yield* start.page.items;
+    const options = { ...selectorsOf(query), continue: start.page.metadata.continue };
+    start.page = options.continue
+      ? ((await door.ask('list', id, { options })).value as ObjectList)
+      : undefined;
+  }
 }
 
 function bookmark({ kind, apiVersion }: Kind, resourceVersion: string, annotations: Record<string, string>) {
   const metadata = { resourceVersion, annotations } as unknown as KubeObject['metadata'];
   return { type: 'BOOKMARK' as const, object: { kind, apiVersion, metadata } };
-}
-
-function nameOf({ metadata }: KubeObject): string {
-  return `${metadata.namespace ?? ''}/${metadata.name}`;
 }
 
 function lineOf(value: unknown): string {

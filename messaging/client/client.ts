@@ -12,9 +12,11 @@ import type { ActorId } from '../identity.ts';
 import type { Clock } from '../ports.ts';
 import type { ByteStream, StreamVerb } from '../stream/index.ts';
 import { subjectsOf } from '../subjects.ts';
+import { checkedOptions, isDryRun } from '../verb-options.ts';
 import { Door } from './door.ts';
 import { FactStream } from './facts.ts';
 import { CLIENT_LIMITS } from './limits.ts';
+import { readList } from './listing.ts';
 import { PodRef } from './pod.ts';
 import { RemoteConnection, RemoteProcess } from './remote.ts';
 import { ask, type Requester } from './request.ts';
@@ -33,6 +35,7 @@ import type {
   ListOptions,
   LogOptions,
   ObjectList,
+  PageOptions,
   PatchOptions,
   Scale,
   ScaleOptions,
@@ -43,6 +46,8 @@ import type {
   WriteOptions,
 } from './types.ts';
 import { watchObjects } from './watching.ts';
+
+const WATCH_OPTIONS = ['namespace', 'labelSelector', 'fieldSelector', 'resourceVersion', 'signal'];
 
 /**
  * A client of one cluster. Requests that get no answer are repeated with the same identity, so that they are
@@ -112,12 +117,14 @@ export class Client implements AsyncDisposable {
    */
   async delete(kind: string, name: string, options: DeleteOptions = {}): Promise<KubeObject> {
     const id = targetOf(kindNamed(kind), name);
-    const body = { apiVersion: 'v1', kind: 'DeleteOptions', ...options };
+    const { dryRun, ...rest } = options;
+    const body = { apiVersion: 'v1', kind: 'DeleteOptions', ...rest };
     try {
-      return (await ask(this.#requester, { verb: 'delete', id, body })).value as KubeObject;
+      return (await ask(this.#requester, { verb: 'delete', id, body, options: { dryRun } }))
+        .value as KubeObject;
     } catch (error) {
       // An earlier attempt whose answer was lost has done it.
-      if (!hasCode(error, 'NOT_FOUND') || error.details.repeated !== true) throw error;
+      if (!hasCode(error, 'NOT_FOUND') || error.details.repeated !== true || isDryRun(options)) throw error;
       return { apiVersion: 'v1', kind: 'Status', metadata: { name: id.name }, status: { status: 'Success' } };
     }
   }
@@ -133,7 +140,7 @@ export class Client implements AsyncDisposable {
       apiVersion: 'policy/v1',
       kind: 'Eviction',
       metadata: { name: id.name, namespace: id.namespace },
-      deleteOptions: { ...deleteOptions, ...(dryRun ? { dryRun: ['All'] } : {}) },
+      deleteOptions: { ...deleteOptions, ...(isDryRun({ dryRun }) ? { dryRun: ['All'] } : {}) },
     };
     try {
       await ask(this.#requester, { verb: 'evict', id, body });
@@ -154,23 +161,10 @@ export class Client implements AsyncDisposable {
     return (await ask(this.#requester, { verb: 'get', id, options })).value as KubeObject;
   }
 
-  /** All objects of a kind, or of a namespace. */
-  async list(kind: string, options: ListOptions = {}): Promise<ObjectList> {
-    const { namespace, labelSelector, fieldSelector } = options;
-    const id = collectionOf(kind, namespace);
-    const items: KubeObject[] = [];
-    let first: ObjectList | undefined;
-    for (let mark: string | undefined; ; ) {
-      const page = { verb: 'list', id, options: { labelSelector, fieldSelector, continue: mark } };
-      const list = (await ask(this.#requester, page)).value as ObjectList;
-      // A watch that goes on from the first page's revision misses nothing of the later ones.
-      first ??= list;
-      items.push(...list.items);
-      mark = list.metadata?.continue;
-      if (mark !== undefined) continue;
-      if (list === first) return list;
-      return { ...first, metadata: { resourceVersion: first.metadata.resourceVersion }, items };
-    }
+  /** All objects of a kind, or of a namespace, as of one revision. Errors: `GONE` when that has expired. */
+  async list(kind: string, options: ListOptions & PageOptions = {}): Promise<ObjectList> {
+    const { namespace, signal, ...rest } = options;
+    return (await readList(this.#requester, collectionOf(kind, namespace), rest, signal)).list;
   }
 
   /**
@@ -179,6 +173,7 @@ export class Client implements AsyncDisposable {
    * `requestTimeoutMs`.
    */
   watch(kind: string, options: WatchOptions = {}): AsyncIterable<WatchEvent> {
+    checkedOptions('watch', options, WATCH_OPTIONS);
     const { namespace, ...criteria } = options;
     return watchObjects(this.#requester, collectionOf(kind, namespace), criteria);
   }
@@ -200,8 +195,8 @@ export class Client implements AsyncDisposable {
    * console.log(await wc.exit); // 0
    */
   async exec(name: string, command: readonly string[], options: ExecOptions = {}): Promise<RemoteProcess> {
-    const { signal, stdin, tty, container } = options;
-    const body = { command, stdin, tty };
+    const { signal, container, ...rest } = options;
+    const body = { ...rest, command };
     return new RemoteProcess(await this.#stream('exec', name, { body, container, signal }), options);
   }
 
@@ -210,8 +205,7 @@ export class Client implements AsyncDisposable {
    * resolves to 0 when the container ends: its exit code is in the pod's status.
    */
   async attach(name: string, options: ExecOptions = {}): Promise<RemoteProcess> {
-    const { signal, stdin, tty, container } = options;
-    const body = { stdin, tty };
+    const { signal, container, ...body } = options;
     return new RemoteProcess(await this.#stream('attach', name, { body, container, signal }), options);
   }
 
@@ -225,6 +219,7 @@ export class Client implements AsyncDisposable {
    */
   async portForward(name: string, port: number, options: StreamOptions = {}): Promise<RemoteConnection> {
     const id = targetOf(kindNamed('pods'), name);
+    checkedOptions('portForward', options, ['signal']);
     return new RemoteConnection(await this.#open('portforward', id, { port }, options.signal));
   }
 
@@ -245,9 +240,9 @@ export class Client implements AsyncDisposable {
    * is known is in it; nodes that do not answer are told as warnings. Errors: `NOT_FOUND`.
    */
   async usage(kind: 'pods' | 'nodes', options: UsageOptions = {}): Promise<MetricsList> {
-    const { namespace, name, labelSelector } = options;
+    const { namespace, name, ...selectors } = options;
     const id = name === undefined ? collectionOf(kind, namespace) : targetOf(kindNamed(kind), name);
-    const { value } = await ask(this.#requester, { verb: 'usage', id, options: { labelSelector } });
+    const { value } = await ask(this.#requester, { verb: 'usage', id, options: selectors });
     return value as MetricsList;
   }
 
@@ -280,13 +275,13 @@ export class Client implements AsyncDisposable {
   }
 
   async #write(verb: string, object: KubeObject, options: WriteOptions): Promise<Applied> {
-    const { namespace, fieldValidation, dryRun } = options;
+    const { namespace, ...rest } = options;
     const { id } = addressOf(object, namespace);
     if (id.name === '' && verb !== 'create') {
       throw new TroupeError('INVALID', 'metadata.name: Required value: name is required');
     }
     const body = id.namespace ? withNamespace(object, id.namespace) : object;
-    const answer = await ask(this.#requester, { verb, id, body, options: { fieldValidation, dryRun } });
+    const answer = await ask(this.#requester, { verb, id, body, options: rest });
     const result = answer.headers[HEADER.result] as Applied['result'] | undefined;
     const { value, warnings } = answer;
     return { object: value as KubeObject, result: result ?? 'configured', warnings };

@@ -1,7 +1,9 @@
 // The public door as it is: every verb with its own options, each answer with its warnings, and changes after a
-// revision for as long as they are kept. What reads many objects at once, or begins anew by itself, is the Client's.
+// revision for as long as they are kept. A watch that lists again by itself is the Client's.
 import { hasCode } from '../../schemas/errors.ts';
 import type { ActorId } from '../identity.ts';
+import type { Options } from '../verb-options.ts';
+import { type Listed, readList } from './listing.ts';
 import { type ApiAnswer, ask, pauseAfter, type Requester } from './request.ts';
 import type { WatchEvent } from './types.ts';
 import { type WatchCriteria, watchStream } from './watch-stream.ts';
@@ -25,6 +27,11 @@ export class Door {
     { body, options }: { body?: unknown; options?: object } = {},
   ): Promise<ApiAnswer> {
     return ask(this.#requester, { verb, id, body, options });
+  }
+
+  /** All pages of one snapshot; with a `limit`, one page. */
+  list(id: ActorId, options: Options, signal?: AbortSignal): Promise<Listed> {
+    return readList(this.#requester, id, options, signal);
   }
 
   /**

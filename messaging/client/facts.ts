@@ -1,6 +1,7 @@
 // Facts as they come in, as an async iterator. Listening starts with the call, not with the first `next`, so
 // that nothing announced in between is missed. What waits for the reader is bounded.
 import { TroupeError } from '../../schemas/errors.ts';
+import { BoundedQueue } from '../bounded-queue.ts';
 import { decode } from '../envelope.ts';
 import type { Bus, Message, Subscription } from '../ports.ts';
 import { CLIENT_LIMITS } from './limits.ts';
@@ -9,9 +10,7 @@ import type { Fact } from './types.ts';
 export class FactStream implements AsyncIterableIterator<Fact>, AsyncDisposable {
   readonly #subscription: Subscription;
   readonly #onClose: (stream: FactStream) => void;
-  #waiting: Fact[] = [];
-  /** Index of the first that has not been read. */
-  #first = 0;
+  readonly #waiting = new BoundedQueue<Fact>(CLIENT_LIMITS.factsWaiting, CLIENT_LIMITS.factsWaitingBytes);
   #failure: TroupeError | undefined;
   #closed = false;
   #wake: (() => void) | undefined;
@@ -23,12 +22,8 @@ export class FactStream implements AsyncIterableIterator<Fact>, AsyncDisposable 
 
   async next(): Promise<IteratorResult<Fact>> {
     for (;;) {
-      const fact = this.#waiting[this.#first];
-      if (fact) {
-        this.#first += 1;
-        if (this.#first === this.#waiting.length) this.#first = this.#waiting.length = 0;
-        return { done: false, value: fact };
-      }
+      const fact = this.#waiting.shift();
+      if (fact) return { done: false, value: fact };
       if (this.#failure) {
         const failure = this.#failure;
         this.close();
@@ -58,8 +53,7 @@ export class FactStream implements AsyncIterableIterator<Fact>, AsyncDisposable 
   close(): void {
     if (this.#closed) return;
     this.#closed = true;
-    this.#waiting = [];
-    this.#first = 0;
+    this.#waiting.clear();
     this.#failure = undefined;
     this.#subscription.unsubscribe();
     this.#onClose(this);
@@ -68,11 +62,9 @@ export class FactStream implements AsyncIterableIterator<Fact>, AsyncDisposable 
 
   #receive(message: Message): void {
     if (this.#closed || this.#failure) return;
-    if (this.#waiting.length - this.#first >= CLIENT_LIMITS.factsWaiting) {
+    const fact = factOf(message);
+    if (fact && !this.#waiting.push(fact, message.data.length)) {
       this.#failure = new TroupeError('TOO_MANY_REQUESTS', 'facts come faster than they are read');
-    } else {
-      const fact = factOf(message);
-      if (fact) this.#waiting.push(fact);
     }
     this.#wake?.();
   }

@@ -22,6 +22,9 @@ export const CLIENT_LIMITS = {
   watchLateMs: 1_000,
   /** Facts that may wait for their reader. */
   factsWaiting: 65_536,
+  factsWaitingBytes: 64 * 1024 * 1024,
+  /** Times a list is started before an expired snapshot becomes the caller's error. */
+  listAttempts: 5,
   /** `until` when nothing else is said. */
   untilMs: 60_000,
 } as const;

@@ -10,8 +10,9 @@ export async function scaleOf(
   replicas: number | undefined,
   options: ScaleOptions,
 ): Promise<Scale> {
-  const metadata = { name: id.name, namespace: id.namespace, ...options };
+  const { resourceVersion, ...rest } = options;
+  const metadata = { name: id.name, namespace: id.namespace, resourceVersion };
   const scale = { apiVersion: 'autoscaling/v1', kind: 'Scale', metadata, spec: { replicas } };
   const body = replicas === undefined ? {} : scale;
-  return (await ask(requester, { verb: 'scale', id, body })).value as Scale;
+  return (await ask(requester, { verb: 'scale', id, body, options: rest })).value as Scale;
 }

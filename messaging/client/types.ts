@@ -41,6 +41,8 @@ export interface PatchOptions {
 }
 
 export interface DeleteOptions {
+  /** True checks and answers, and deletes nothing. */
+  readonly dryRun?: boolean;
   /** Seconds the object has to end in good order; 0 ends it at once. */
   readonly gracePeriodSeconds?: number;
   readonly propagationPolicy?: 'Background' | 'Foreground' | 'Orphan';
@@ -57,6 +59,8 @@ export interface EvictOptions extends Pick<DeleteOptions, 'gracePeriodSeconds' |
 export type Scale = KubeObject<{ replicas: number }, { replicas: number; selector: string }>;
 
 export interface ScaleOptions {
+  /** True checks and answers, and changes nothing. */
+  readonly dryRun?: boolean;
   /** Refuse with CONFLICT when the object has changed since this revision. */
   readonly resourceVersion?: string;
 }
@@ -68,6 +72,18 @@ export interface ListOptions {
   readonly labelSelector?: string;
   /** As in `--field-selector`: `spec.nodeName=n1`. */
   readonly fieldSelector?: string;
+}
+
+/** Which snapshot a list shows, and how much of it. */
+export interface PageOptions {
+  /** Return one page of at most this many objects. Default: all pages, joined. */
+  readonly limit?: number;
+  /** `metadata.continue` of the previous page. */
+  readonly continue?: string;
+  readonly resourceVersion?: string;
+  /** Default `NotOlderThan`. */
+  readonly resourceVersionMatch?: 'NotOlderThan' | 'Exact';
+  readonly signal?: AbortSignal;
 }
 
 export interface UsageOptions {

@@ -4,6 +4,7 @@
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ActorId } from '../identity.ts';
+import { readList } from './listing.ts';
 import { pauseAfter, type Requester } from './request.ts';
 import type { WatchEvent } from './types.ts';
 import { type WatchCriteria, watchStream } from './watch-stream.ts';
@@ -22,12 +23,14 @@ class Watch {
   #met: Set<string> | undefined;
   /** Until the end of what is there was heard. */
   #isBeginning = false;
+  /** Streams that broke partway through the existing objects. */
+  #brokenBeginnings = 0;
 
   constructor(requester: Requester, id: ActorId, criteria: WatchCriteria) {
     this.#requester = requester;
     this.#id = id;
     this.#criteria = criteria;
-    this.#after = criteria.resourceVersion;
+    this.#after = Number(criteria.resourceVersion) === 0 ? undefined : criteria.resourceVersion;
   }
 
   async *run(): AsyncGenerator<WatchEvent> {
@@ -63,9 +66,24 @@ class Watch {
   }
 
   #open(): AsyncGenerator<WatchEvent> {
+    if (this.#isBeginning && this.#known.size > 0) this.#brokenBeginnings += 1;
     this.#isBeginning = this.#after === undefined;
     if (this.#after === undefined && this.#known.size > 0) this.#met = new Set();
+    if (this.#isBeginning && this.#brokenBeginnings > 1) return this.#listed();
     return watchStream(this.#requester, this.#id, { ...this.#criteria, resourceVersion: this.#after });
+  }
+
+  /** The existing objects from a paged list, for collections that overflow the buffers of a stream. */
+  async *#listed(): AsyncGenerator<WatchEvent> {
+    const { labelSelector, fieldSelector, signal } = this.#criteria;
+    const { list } = await readList(this.#requester, this.#id, { labelSelector, fieldSelector }, signal);
+    for (const object of list.items) {
+      if (this.#stopped) return;
+      yield { type: 'ADDED', object };
+    }
+    const metadata = { ...list.metadata, annotations: { [INITIAL_END]: 'true' } };
+    const object = { apiVersion: list.apiVersion, kind: list.kind.replace(/List$/, ''), metadata };
+    yield { type: 'BOOKMARK', object: object as unknown as KubeObject };
   }
 
   *#take(event: WatchEvent): Generator<WatchEvent> {

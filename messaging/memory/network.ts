@@ -4,7 +4,7 @@
 //
 // Deliveries wait in one queue that a microtask empties, in order, so that the same program always runs the same
 // way. A delivery never runs inside the call that caused it.
-import { MAX_PAYLOAD_BYTES, replyOf } from '../checks.ts';
+import { OWN_MAX_PAYLOAD_BYTES, replyOf } from '../checks.ts';
 import type { Bus, Clock, Headers, Message, Random, Store, Trace } from '../ports.ts';
 import { type BucketState, dropVolatile } from './bucket-state.ts';
 import { MemoryBus } from './bus.ts';
@@ -71,7 +71,7 @@ export class MemoryNetwork {
     this.clock = options.clock;
     this.random = options.random;
     this.faults = options.faults ?? {};
-    this.maxPayloadBytes = options.maxPayloadBytes ?? MAX_PAYLOAD_BYTES;
+    this.maxPayloadBytes = options.maxPayloadBytes ?? OWN_MAX_PAYLOAD_BYTES;
     this.writeTimeoutMs = options.writeTimeoutMs ?? 2_000;
     this.#deliveriesPerTurn = options.deliveriesPerTurn ?? Number.POSITIVE_INFINITY;
     this.#trace = options.trace;

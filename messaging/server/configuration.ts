@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
-import { MAX_PAYLOAD_BYTES } from '../checks.ts';
+import { OWN_MAX_PAYLOAD_BYTES } from '../checks.ts';
 import type { TrustTexts } from '../nats/trust.ts';
 import { type Permissions, SYSTEM_PERMISSIONS } from '../permissions.ts';
 
@@ -162,7 +162,7 @@ export function configurationText(paths: Paths, input: ConfigurationInput): stri
   const key = input.encrypted ? '\n  key: $TROUPE_STORE_KEY' : '';
   return `server_name: ${quote(input.name)}
 listen: ${quote(hostPort(input.host, input.port))}
-max_payload: ${MAX_PAYLOAD_BYTES}
+max_payload: ${OWN_MAX_PAYLOAD_BYTES}
 pid_file: ${quote(paths.pid)}
 log_file: ${quote(paths.log)}
 logfile_size_limit: 16MB

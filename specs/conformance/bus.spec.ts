@@ -144,7 +144,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
   test('carries what just fits and refuses what does not with TOO_LARGE', async () => {
     const { arrivals } = await listen(b, topic);
     const limit = a.maxPayloadBytes;
-    expect(limit).toBe(1_048_576);
+    expect(limit).toBe(8 * 1_048_576);
     a.publish(topic, new Uint8Array(limit));
     expect((await arrivals.count(1))[0]!.data.length).toBe(limit);
     const tooLarge = new Uint8Array(limit + 1);

@@ -147,7 +147,7 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
   });
 
   test('refuses values over the limit and keys that NATS cannot carry', async () => {
-    const large = new Uint8Array(1_048_577);
+    const large = new Uint8Array(8 * 1_048_576 + 1);
     expect(await codeOf(bucket.update('k', large, 0))).toBe('TOO_LARGE');
     expect(await codeOf(bucket.put('k', large))).toBe('TOO_LARGE');
     for (const key of ['', 'a b', 'a.*', '>', '.a', 'a.', 'a..b', 'ä']) {

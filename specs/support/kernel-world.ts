@@ -29,8 +29,8 @@ export class KernelWorld {
     with: () => this.trace,
   };
 
-  constructor() {
-    this.network = memoryNetwork({ clock: this.clock, random: this.random.fork('network') });
+  constructor(maxPayloadBytes?: number) {
+    this.network = memoryNetwork({ clock: this.clock, random: this.random.fork('network'), maxPayloadBytes });
   }
 
   /** The world as the process `name` has it. */

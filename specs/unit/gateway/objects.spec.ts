@@ -88,7 +88,7 @@ test('a list comes in pages of one revision; selectors count on each', async () 
   expect(first.metadata.remainingItemCount).toBe(1);
   expect(second.metadata).toEqual({ resourceVersion: first.metadata.resourceVersion });
   const exact = `resourceVersionMatch=Exact&resourceVersion=${first.metadata.resourceVersion}`;
-  expect((await ask('GET', `${MAPS}?${exact}`)).value).toMatchObject({ code: 410, reason: 'Expired' });
+  expect(names((await ask('GET', `${MAPS}?${exact}`)).value)).toEqual(['p1', 'p2', 'p3', 'p4']);
   const deleted = await ask('DELETE', `${MAPS}?labelSelector=page%3Dyes`);
   expect(names(deleted.value)).toEqual(['p0', 'p1', 'p3', 'p4']);
   expect(names((await ask('GET', MAPS)).value)).toEqual(['p2']);

@@ -104,7 +104,7 @@ test('a revision that is no longer kept is told as Expired, so that clients list
   const target = { kind: configMapKind, id: { plural: 'configmaps', namespace: '', name: '' }, part: '' };
   const said: any[] = [];
   const push = (line: string | Uint8Array) => void said.push(JSON.parse(String(line)));
-  await watchObjects(world, asked, target).live({ push, send: async (line) => push(line) });
+  await (await watchObjects(world, asked, target)).live({ push, send: async (line) => push(line) });
   expect(said).toMatchObject([{ type: 'ERROR', object: { kind: 'Status', code: 410, reason: 'Expired' } }]);
 });
 
@@ -139,4 +139,13 @@ test('a gateway that ends ends its watches', async () => {
   } finally {
     await other.close();
   }
+});
+
+test('sendInitialEvents=false starts with the next change', async () => {
+  await gateway.cluster.create(map('earlier') as never);
+  const query = 'watch=1&sendInitialEvents=false&resourceVersionMatch=NotOlderThan';
+  const response = await gateway.open('GET', `${MAPS}?${query}`);
+  await gateway.cluster.create(map('later') as never);
+  expect(await take(eventsOf(response), 1)).toEqual([['ADDED', 'later']]);
+  response.destroy();
 });

@@ -94,7 +94,7 @@ test('of two documents with one bad, the error names the bad one and its line, a
   expect(await stored()).toEqual(['good']);
 });
 
-test('a manifest of 2 MB is refused before it is sent, and the cluster goes on', async () => {
+test('a manifest of 2 MB is refused, and the cluster goes on', async () => {
   const { create, stored } = await started();
   const big = podNamed('big', { containers: [{ ...container, args: ['x'.repeat(2 * 1024 * 1024)] }] });
   await expect(create(big)).rejects.toMatchObject({ code: 'TOO_LARGE' });

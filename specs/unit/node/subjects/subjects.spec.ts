@@ -160,7 +160,7 @@ test.each<[string, () => void, string, RegExp]>([
   [
     'too long',
     () => {
-      script = () => ({ status: 200, headers: {}, body: new Uint8Array(4 * 2 ** 20) });
+      script = () => ({ status: 200, headers: {}, body: new Uint8Array(9 * 2 ** 20) });
     },
     '413',
     /more than \d+ bytes/,

@@ -1,0 +1,146 @@
+// The options of each API verb. Hosts and the client check against these tables, so that an option is either honoured
+// or refused: a misspelt `dryRun` must not delete anything.
+import { TroupeError } from '../schemas/errors.ts';
+
+export type Options = Readonly<Record<string, unknown>>;
+
+const WRITE = ['dryRun', 'fieldValidation', 'fieldManager'];
+const SELECTORS = ['labelSelector', 'fieldSelector'];
+const COLLECTION = [...SELECTORS, 'resourceVersion', 'resourceVersionMatch'];
+
+export const DELETE_OPTIONS = [
+  'dryRun',
+  'gracePeriodSeconds',
+  'preconditions',
+  'propagationPolicy',
+  'orphanDependents',
+];
+
+/** What the header `Troupe-Options` may hold, by verb. Other verbs take none. */
+export const HEADER_OPTIONS: Readonly<Record<string, readonly string[]>> = {
+  create: WRITE,
+  apply: [...WRITE, 'resourceVersion', 'subresource', 'serverSide', 'force'],
+  replace: [...WRITE, 'resourceVersion', 'subresource'],
+  patch: [...WRITE, 'resourceVersion', 'subresource'],
+  delete: DELETE_OPTIONS,
+  evict: DELETE_OPTIONS,
+  scale: [...WRITE, 'resourceVersion'],
+  get: ['resourceVersion'],
+  list: [...COLLECTION, 'limit', 'continue'],
+  watch: [...COLLECTION, 'sendInitialEvents', 'allowWatchBookmarks', 'timeoutSeconds'],
+  usage: SELECTORS,
+};
+
+/** What the body of a stream request may hold, by verb. */
+export const STREAM_OPTIONS: Readonly<Record<string, readonly string[]>> = {
+  logs: [
+    'container',
+    'follow',
+    'previous',
+    'timestamps',
+    'tailLines',
+    'sinceSeconds',
+    'sinceTime',
+    'limitBytes',
+  ],
+  exec: ['container', 'command', 'stdin', 'tty'],
+  attach: ['container', 'stdin', 'tty'],
+  portforward: ['port'],
+};
+
+type Rule = readonly [expected: string, accepts: (value: unknown) => boolean];
+
+const TEXT: Rule = ['a string', (value) => typeof value === 'string'];
+const FLAG: Rule = ['true or false', (value) => typeof value === 'boolean'];
+const WHOLE: Rule = [
+  'a whole number',
+  (value) => typeof value !== 'object' && /^\d{0,16}$/.test(String(value)),
+];
+const oneOf = (...words: string[]): Rule => [
+  `one of "${words.join('", "')}"`,
+  (value) => value === '' || words.includes(value as string),
+];
+
+/** Options that are missing here are checked by the verb that uses them. */
+const RULES: Readonly<Record<string, Rule>> = {
+  fieldValidation: oneOf('Strict', 'Warn', 'Ignore'),
+  fieldManager: TEXT,
+  serverSide: FLAG,
+  force: FLAG,
+  labelSelector: TEXT,
+  fieldSelector: TEXT,
+  resourceVersion: WHOLE,
+  resourceVersionMatch: oneOf('NotOlderThan', 'Exact'),
+  limit: WHOLE,
+  continue: TEXT,
+  sendInitialEvents: FLAG,
+  allowWatchBookmarks: ['true: bookmarks are the keep-alive of a watch', (value) => value === true],
+  timeoutSeconds: WHOLE,
+  orphanDependents: FLAG,
+  uid: TEXT,
+};
+
+/** Returns the options that are set; null and undefined count as unset. Errors: `BAD_REQUEST`. */
+export function checkedOptions(what: string, given: unknown, known: readonly string[] = []): Options {
+  if (given === undefined || given === null) return {};
+  if (typeof given !== 'object' || Array.isArray(given)) {
+    throw new TroupeError('BAD_REQUEST', `${what}: the options must be an object`);
+  }
+  const set = Object.entries(given).filter(([, value]) => value !== undefined && value !== null);
+  for (const [name, value] of set) {
+    if (!known.includes(name)) {
+      const supported = known.length > 0 ? `supported options: ${known.join(', ')}` : 'it takes none here';
+      throw new TroupeError('BAD_REQUEST', `${what}: unknown option ${quoted(name)}; ${supported}`);
+    }
+    const rule = RULES[name];
+    if (rule && !rule[1](value)) {
+      throw new TroupeError('BAD_REQUEST', `${name}: Invalid value: ${quoted(value)}: must be ${rule[0]}`);
+    }
+  }
+  return Object.fromEntries(set);
+}
+
+/** True when nothing may change. Errors: `BAD_REQUEST` for an unknown value, which may have meant that. */
+export function isDryRun(options: { readonly dryRun?: unknown } | undefined): boolean {
+  const values = [options?.dryRun ?? []].flat();
+  if (values.every((value) => value === false || value === '')) return false;
+  if (values.every((value) => value === true || value === 'All')) return true;
+  throw new TroupeError(
+    'BAD_REQUEST',
+    `dryRun: Invalid value: ${quoted(options?.dryRun)}: must be "All" or true`,
+  );
+}
+
+/** DeleteOptions from a body and the header together. A dry run in either counts. Errors: `BAD_REQUEST`. */
+export function deleteOptionsOf(body: unknown, header: Options = {}): Options & { readonly dryRun: boolean } {
+  // A client may send the manifest of the object instead, whose fields are not options.
+  const { kind, metadata } = (body ?? {}) as Options;
+  const fields =
+    kind && kind !== 'DeleteOptions' && metadata ? Object.keys(body as object) : ['apiVersion', 'kind'];
+  const inBody = checkedOptions('DeleteOptions', body, [...DELETE_OPTIONS, ...fields]);
+  const dryRun = [inBody, header].map(isDryRun).includes(true);
+  const { orphanDependents, ...options } = joinOptions({ ...inBody, dryRun }, { ...header, dryRun });
+  const preconditions = checkedOptions('preconditions', options.preconditions, ['uid', 'resourceVersion']);
+  if (orphanDependents !== undefined && options.propagationPolicy !== undefined) {
+    throw new TroupeError('BAD_REQUEST', 'orphanDependents and propagationPolicy cannot both be set');
+  }
+  return {
+    ...options,
+    ...(orphanDependents === true && { propagationPolicy: 'Orphan' }),
+    preconditions,
+    dryRun,
+  };
+}
+
+/** Errors: `BAD_REQUEST` when the two disagree. */
+export function joinOptions(body: Options, header: Options): Options {
+  for (const name of Object.keys(body)) {
+    if (!(name in header) || JSON.stringify(body[name]) === JSON.stringify(header[name])) continue;
+    throw new TroupeError('BAD_REQUEST', `${name} differs between the body and the header of the request`);
+  }
+  return { ...body, ...header };
+}
+
+function quoted(value: unknown): string {
+  return String(JSON.stringify(value)).slice(0, 200);
+}
