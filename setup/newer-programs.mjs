@@ -40,6 +40,14 @@ const PROGRAMS = [
     least: [1, 30],
     setting: 'KUBECTL',
   },
+  {
+    name: 'containerd',
+    path: 'usr/bin/containerd',
+    companion: 'containerd-shim-runc-v2',
+    ask: ['--version'],
+    least: [2, 0],
+    setting: 'CONTAINERD_2',
+  },
 ];
 
 /**
@@ -71,7 +79,8 @@ export async function ensureNewerPrograms(root) {
 }
 
 /** Whole or not at all, also when two fetch it at once, and from one file system to another. */
-function keep(fetched, cache, { name }) {
+function keep(fetched, cache, { name, companion }) {
+  if (companion) keep(join(fetched, '..', companion), cache, { name: companion });
   mkdirSync(cache, { recursive: true });
   const draft = join(cache, `${name}.${process.pid}`);
   writeFileSync(draft, readFileSync(fetched), { mode: 0o755 });
@@ -133,6 +142,6 @@ function codename() {
 async function isNewer(path, { ask, least }) {
   if (!existsSync(path)) return false;
   const { output } = await run(path, ask, { quiet: true, boundMs: 10_000 });
-  const [, major, minor] = (/v(\d+)\.(\d+)\./.exec(output) || []).map(Number);
+  const [, major, minor] = (/[v ](\d+)\.(\d+)\./.exec(output) || []).map(Number);
   return major > least[0] || (major === least[0] && minor >= least[1]);
 }
