@@ -1,7 +1,5 @@
-// The way in: `npm run demo`, `npm test` and `npm run bench` come here first, in a clone where nothing is
-// prepared yet. It installs what is missing, compiles, and hands over to the command. Plain JavaScript
-// without dependencies, since there are none yet; what is decided is in decide.mjs, and nothing here is
-// slow when nothing is missing.
+// The entry point of the demo, test and bench scripts. It installs what the command needs, compiles, and runs the
+// command. It is plain JavaScript without dependencies, because a fresh clone has none yet.
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ensureBuilt } from './build.mjs';
@@ -10,7 +8,7 @@ import { commandProblem, exitCodeOf, nodeProblem } from './decide.mjs';
 import { ensureModules } from './npm.mjs';
 import { say } from './progress.mjs';
 import { passSignals, runLast, SetupProblem, Stopped } from './run.mjs';
-import { runSpecs } from './specs.mjs';
+import { runNodeSuite, runSystemSuite } from './specs.mjs';
 
 const here = dirname(fileURLToPath(import.meta.url));
 const root = join(here, '..');
@@ -20,9 +18,11 @@ async function main(command, args) {
   if (problem !== undefined) throw new SetupProblem(problem);
   passSignals();
   await ensureModules(root);
+  if (command === 'test') return runNodeSuite(root, args);
   await ensurePackages(here);
-  if (command === 'test') return runSpecs(root, args);
+  if (command === 'test:system') await ensurePackages(here, 'debian-specs.json');
   if (!(await ensureBuilt(root))) throw new SetupProblem('the sources do not compile, see above');
+  if (command === 'test:system') return runSystemSuite(root, args);
   const program =
     command === 'demo' ? [join(root, 'dist/bin/main.js'), 'demo'] : [join(root, 'dist/bench/main.js')];
   return exitCodeOf(await runLast(process.execPath, [...program, ...args]));
@@ -33,7 +33,7 @@ main(command, args)
   .catch((error) => {
     say(error instanceof SetupProblem || error instanceof Stopped ? error.message : error.stack);
     if (error instanceof Stopped) return exitCodeOf({ signal: error.signal });
-    if (command === 'test') process.stdout.write('0 passed, 1 failed\n');
+    if (command === 'test' || command === 'test:system') process.stdout.write('0 passed, 1 failed\n');
     return 1;
   })
   .then((code) => {

@@ -13,8 +13,8 @@ const POLICY_TEXT =
 const ENVIRONMENT = { DEBIAN_FRONTEND: 'noninteractive', LC_ALL: 'C' };
 
 /** Makes sure that every package of the table is there. */
-export async function ensurePackages(directory) {
-  const { packages } = JSON.parse(readFileSync(join(directory, 'debian.json'), 'utf8'));
+export async function ensurePackages(directory, table = 'debian.json') {
+  const { packages } = JSON.parse(readFileSync(join(directory, table), 'utf8'));
   const provided = packages.flatMap(({ provides }) => provides).filter(isProvided);
   const missing = missingPackages({ packages, dpkgOutput: await installedPackages(packages), provided });
   if (missing.length === 0) return;

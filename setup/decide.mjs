@@ -3,7 +3,7 @@
 // version is among them.
 
 const NEEDED_NODE = [20, 11];
-export const COMMANDS = ['demo', 'test', 'bench'];
+export const COMMANDS = ['demo', 'test', 'test:system', 'bench'];
 
 /** What is wrong with this version of Node, or undefined. */
 export function nodeProblem(version) {
@@ -17,7 +17,7 @@ export function nodeProblem(version) {
 export function commandProblem(command) {
   if (COMMANDS.includes(command)) return undefined;
   const given = command === undefined ? 'no command given' : `unknown command "${command}"`;
-  return `${given}; use npm run demo, npm test or npm run bench`;
+  return `${given}; use npm run demo, npm test, npm run test:system or npm run bench`;
 }
 
 /**
@@ -161,16 +161,14 @@ export function jestPart({ name, result, code, late }) {
   return part;
 }
 
-/**
- * The folders of specs/ that hold specs: those that run side by side, those that run one after another, and those that
- * run by another kernel.
- */
+/** Groups the folders of specs/ by how they run. specs/conformance is in both suites, with one side in each. */
 export function specFolders(files) {
   const specs = files.filter((path) => path.endsWith('.spec.ts')).map((path) => path.split('/'));
   const names = [...new Set(specs.filter((parts) => parts.length > 2).map((parts) => parts[1]))].sort();
   return {
-    parallel: names.filter((name) => !['system', 'alone', 'kernel'].includes(name)),
-    serial: names.filter((name) => name === 'system'),
+    node: names.filter((name) => !['system', 'alone', 'kernel'].includes(name)),
+    conformance: names.filter((name) => name === 'conformance'),
+    system: names.filter((name) => name === 'system'),
     alone: names.filter((name) => name === 'alone'),
     emulated: names.filter((name) => name === 'kernel'),
   };

@@ -1,12 +1,11 @@
-// `npm test`: types, lint and all specs, added up in a last line `N passed, N failed`. Specs that only need
-// this process run as many at a time as the machine has processors; those of specs/system are whole clusters that
-// wait more than they work, so two of them run at a time, each with names, addresses and directories of its own;
-// what measures a bound, or compares the whole machine with what it was, runs one after another, in specs/alone; what needs
-// a kernel that not every machine has, in specs/kernel, runs in an emulated one while clusters wait.
+// Runs the two test suites. Each ends with the line `N passed, N failed`.
+// - `npm test`: types, lint and the specs that need only Node, including the memory side of specs/conformance.
+// - `npm run test:system`: the real side of specs/conformance, then specs/system two files at a time, then specs/alone
+//   one file at a time. specs/kernel runs in an emulated machine meanwhile.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ensureBuilt, TOOLS } from './build.mjs';
+import { TOOLS } from './build.mjs';
 import { jestPart, specFolders, summaryOf } from './decide.mjs';
 import { runJestInside } from './emulator/specs.mjs';
 import { ensureNewerPrograms } from './newer-programs.mjs';
@@ -14,35 +13,55 @@ import { say, step } from './progress.mjs';
 import { run, SetupProblem } from './run.mjs';
 import { filesUnder } from './tree.mjs';
 
-/** The runs of jest together: what one leaves of it the next may use. */
-const BOUND_MS = 25 * 60_000;
+/** Time limits for all jest runs of a suite. They only catch hangs, and together fit in CI's 90 minutes. */
+const NODE_BOUND_MS = 25 * 60_000;
+const SYSTEM_BOUND_MS = 60 * 60_000;
 /** So that a run that is out of time still says what it was to do. */
 const LEAST_MS = 1_000;
 const CLUSTERS_AT_A_TIME = 2;
 /** jest by itself leaves them out, so that they never run on the machine's own kernel by mistake. */
 const NONE_LEFT_OUT = '--testPathIgnorePatterns=/node_modules/';
 
-/** Runs everything and returns the exit code. `args` go to jest, to choose specs. */
-export async function runSpecs(root, args) {
-  const endsAt = performance.now() + BOUND_MS;
-  if (process.getuid !== undefined && process.getuid() !== 0)
-    say('not root: specs/system needs root and will fail');
-  const parts = [await check(root, 'types', [TOOLS.tsc, '-p', 'tsconfig.json', '--pretty', 'false'])];
-  if (parts[0].failed === 0 && !(await ensureBuilt(root))) parts.push(part('build', false));
-  parts.push(await check(root, 'lint', [TOOLS.biome, 'check', '.']));
+/** Runs `npm test` and returns the exit code. `args` go to jest. */
+export async function runNodeSuite(root, args) {
+  const endsAt = performance.now() + NODE_BOUND_MS;
+  const parts = [
+    await check(root, 'types', [TOOLS.tsc, '-p', 'tsconfig.json', '--pretty', 'false']),
+    await check(root, 'lint', [TOOLS.biome, 'check', '.']),
+  ];
+  const folders = specFolders(filesUnder(root, 'specs')).node;
+  return report(parts, [await jest(root, { folders, side: 'memory', args, endsAt })], args);
+}
+
+/** Runs `npm run test:system` on a built tree and returns the exit code. `args` go to jest. */
+export async function runSystemSuite(root, args) {
+  const endsAt = performance.now() + SYSTEM_BOUND_MS;
+  if (process.getuid?.() !== 0) say('not root: most system specs need root and will fail');
   const why = await ensureNewerPrograms(root);
-  if (why !== undefined) parts.push({ ...part('programs for specs of clusters', false), why });
-  const { parallel, serial, alone, emulated } = specFolders(filesUnder(root, 'specs'));
-  if (parallel.length > 0) parts.push(await jest(root, parallel, [], args, endsAt));
+  const checks = why === undefined ? [] : [{ ...part('programs for specs of clusters', false), why }];
+  const { conformance, system, alone, emulated } = specFolders(filesUnder(root, 'specs'));
+  const runs = [];
+  const runFolders = async (folders, workers) => {
+    // jest refuses --maxWorkers together with the user's --runInBand.
+    const options = args.includes('-i') || args.includes('--runInBand') ? [] : [`--maxWorkers=${workers}`];
+    if (folders.length > 0) runs.push(await jest(root, { folders, options, args, endsAt }));
+  };
   const clusters = async () => {
-    if (serial.length > 0)
-      parts.push(await jest(root, serial, [`--maxWorkers=${CLUSTERS_AT_A_TIME}`], args, endsAt));
-    if (alone.length > 0) parts.push(await jest(root, alone, ['--runInBand'], args, endsAt));
+    await runFolders(system, CLUSTERS_AT_A_TIME);
+    await runFolders(alone, 1);
   };
-  const meanwhile = async () => {
-    if (emulated.length > 0) parts.push(await emulatedSpecs(root, args, endsAt));
+  const kernel = async () => {
+    if (emulated.length > 0) runs.push(await emulatedSpecs(root, args, endsAt));
   };
-  await Promise.all([clusters(), meanwhile()]);
+  await runFolders(conformance, CLUSTERS_AT_A_TIME);
+  await Promise.all([clusters(), kernel()]);
+  return report(checks, runs, args);
+}
+
+function report(checks, runs, args) {
+  const parts = [...checks, ...runs];
+  if (runs.every(({ passed, failed }) => passed + failed === 0))
+    parts.push({ ...part('specs', false), why: `no spec in this suite matches "${args.join(' ')}"` });
   const summary = summaryOf(parts, args.length > 0);
   for (const line of summary.lines) say(line);
   process.stdout.write(`${summary.last}\n`);
@@ -50,8 +69,9 @@ export async function runSpecs(root, args) {
 }
 
 /** Those of specs/kernel, also by themselves. */
-export function emulatedSpecs(root, args, endsAt = performance.now() + BOUND_MS) {
-  return jest(root, ['kernel'], ['--runInBand', NONE_LEFT_OUT], args, endsAt, runJestInside);
+export function emulatedSpecs(root, args, endsAt = performance.now() + SYSTEM_BOUND_MS) {
+  const options = [NONE_LEFT_OUT, '--runInBand'];
+  return jest(root, { folders: ['kernel'], options, args, endsAt, start: runJestInside });
 }
 
 function part(name, passed) {
@@ -66,7 +86,7 @@ async function check(root, name, command) {
   return part(name, code === 0);
 }
 
-async function jest(root, folders, options, args, endsAt, start = run) {
+async function jest(root, { folders, side = 'real', options = [], args, endsAt, start = run }) {
   const name = folders.map((folder) => `specs/${folder}`).join(' ');
   const directory = mkdtempSync(join(tmpdir(), 'troupe-counts-'));
   const file = join(directory, 'counts.json');
@@ -79,7 +99,7 @@ async function jest(root, folders, options, args, endsAt, start = run) {
     const { code, late } = await start(process.execPath, all, {
       cwd: root,
       boundMs: Math.max(LEAST_MS, endsAt - performance.now()),
-      env: { TROUPE_SPEC_COUNTS: file },
+      env: { TROUPE_SPEC_COUNTS: file, TROUPE_SPEC_SIDE: side },
     });
     const about = late ? 'jest did not end within its time' : undefined;
     const counted = jestPart({ name, result: countsIn(file), code, late: about });

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { MemoryFiles } from '../../actors/node/agent/files/memory.ts';
 import { openFiles } from '../../actors/node/agent/files/real.ts';
 import type { Files } from '../../actors/node/agent/ports.ts';
+import { describeReal, selectSides } from '../support/sides.ts';
 
 interface Side {
   readonly files: Files;
@@ -27,7 +28,7 @@ const sides: Record<string, () => Promise<Side>> = {
 const bytes = (text: string) => new TextEncoder().encode(text);
 const text = (content: Uint8Array | undefined) => content && new TextDecoder().decode(content);
 
-describe.each(Object.keys(sides))('files: %s', (name) => {
+describe.each(selectSides(Object.keys(sides)))('files: %s', (name) => {
   let side: Side;
   beforeEach(async () => {
     side = await sides[name]!();
@@ -108,7 +109,7 @@ describe.each(Object.keys(sides))('files: %s', (name) => {
   );
 });
 
-describe('files: real alone', () => {
+describeReal('files: real alone', () => {
   let side: Side;
   beforeEach(async () => {
     side = await sides.real!();

@@ -4,6 +4,7 @@ import path from 'node:path';
 import type { CgroupBounds } from '../../actors/node/agent/ports.ts';
 import { MemoryCgroups } from '../../actors/node/agent/runtime/memory-cgroups.ts';
 import { podCgroups } from '../../actors/node/agent/runtime/pod-cgroups.ts';
+import { describeReal, selectSides } from '../support/sides.ts';
 
 const GROUP = `/troupe-spec-${process.pid}`;
 const free: CgroupBounds = {
@@ -13,10 +14,12 @@ const free: CgroupBounds = {
   processes: undefined,
 };
 
-describe.each([
-  ['in memory', () => new MemoryCgroups()],
-  ['on this machine', () => podCgroups()],
-])('control groups %s', (_, open) => {
+describe.each(
+  selectSides([
+    ['in memory', () => new MemoryCgroups()],
+    ['on this machine', () => podCgroups()],
+  ]),
+)('control groups %s', (_, open) => {
   const cgroups = open();
 
   afterAll(() => cgroups.remove(GROUP));
@@ -46,36 +49,39 @@ describe.each([
   });
 });
 
-/** This machine has version 1; the files of version 2 are put where the kernel would have them. */
-test('version 2: one tree, weights, and controllers handed down', async () => {
-  const root = await mkdtemp('/tmp/troupe-cgroup2-');
-  const put = async (file: string) => {
-    await mkdir(path.dirname(path.join(root, file)), { recursive: true });
-    await writeFile(path.join(root, file), '');
-  };
-  const text = (file: string) => readFile(path.join(root, file), 'utf8');
-  try {
-    await writeFile(path.join(root, 'cgroup.controllers'), 'cpuset cpu memory pids\n');
-    for (const file of ['cgroup.subtree_control', 'troupe/cgroup.subtree_control']) await put(file);
-    for (const name of ['cpu.weight', 'cpu.max', 'memory.max', 'pids.max']) await put(`troupe/pod1/${name}`);
-    const cgroups = podCgroups(root);
-    await cgroups.bound('/troupe/pod1', {
-      ...free,
-      cpuShares: 1_024,
-      cpuQuotaMicros: 50_000,
-      memoryBytes: 1_024,
-    });
-    expect(await text('troupe/cgroup.subtree_control')).toMatch(/^\+pids/);
-    expect(await text('troupe/pod1/cpu.weight')).toBe('39');
-    expect(await text('troupe/pod1/cpu.max')).toBe('50000 100000');
-    expect(await text('troupe/pod1/memory.max')).toBe('1024');
-    expect(await text('troupe/pod1/pids.max')).toBe('max');
-    await writeFile(path.join(root, 'cgroup.controllers'), 'cpu memory\n');
-    await expect(cgroups.bound('/troupe/pod1', { ...free, processes: 5 })).rejects.toMatchObject({
-      code: 'SETUP',
-      message: 'this machine has no control groups for pids',
-    });
-  } finally {
-    await rm(root, { recursive: true, force: true });
-  }
+describeReal('the real side', () => {
+  /** This machine has version 1; the files of version 2 are put where the kernel would have them. */
+  test('version 2: one tree, weights, and controllers handed down', async () => {
+    const root = await mkdtemp('/tmp/troupe-cgroup2-');
+    const put = async (file: string) => {
+      await mkdir(path.dirname(path.join(root, file)), { recursive: true });
+      await writeFile(path.join(root, file), '');
+    };
+    const text = (file: string) => readFile(path.join(root, file), 'utf8');
+    try {
+      await writeFile(path.join(root, 'cgroup.controllers'), 'cpuset cpu memory pids\n');
+      for (const file of ['cgroup.subtree_control', 'troupe/cgroup.subtree_control']) await put(file);
+      for (const name of ['cpu.weight', 'cpu.max', 'memory.max', 'pids.max'])
+        await put(`troupe/pod1/${name}`);
+      const cgroups = podCgroups(root);
+      await cgroups.bound('/troupe/pod1', {
+        ...free,
+        cpuShares: 1_024,
+        cpuQuotaMicros: 50_000,
+        memoryBytes: 1_024,
+      });
+      expect(await text('troupe/cgroup.subtree_control')).toMatch(/^\+pids/);
+      expect(await text('troupe/pod1/cpu.weight')).toBe('39');
+      expect(await text('troupe/pod1/cpu.max')).toBe('50000 100000');
+      expect(await text('troupe/pod1/memory.max')).toBe('1024');
+      expect(await text('troupe/pod1/pids.max')).toBe('max');
+      await writeFile(path.join(root, 'cgroup.controllers'), 'cpu memory\n');
+      await expect(cgroups.bound('/troupe/pod1', { ...free, processes: 5 })).rejects.toMatchObject({
+        code: 'SETUP',
+        message: 'this machine has no control groups for pids',
+      });
+    } finally {
+      await rm(root, { recursive: true, force: true });
+    }
+  });
 });

@@ -2,6 +2,7 @@
 import { ManualClock } from '../../messaging/memory/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/index.ts';
+import { selectSides } from '../support/sides.ts';
 
 const manual = new ManualClock();
 const CLOCKS: [string, Clock, <T>(promise: Promise<T>) => Promise<T>][] = [
@@ -9,7 +10,7 @@ const CLOCKS: [string, Clock, <T>(promise: Promise<T>) => Promise<T>][] = [
   ['system', systemClock(), (promise) => promise],
 ];
 
-describe.each(CLOCKS)('the %s clock', (_name, clock, run) => {
+describe.each(selectSides(CLOCKS))('the %s clock', (_name, clock, run) => {
   test('runs timers by time, and those of one time in the order they were made', async () => {
     const seen: string[] = [];
     await run(

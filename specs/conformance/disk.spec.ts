@@ -6,6 +6,7 @@ import { memoryDisk } from '../../actors/node/agent/disk/memory.ts';
 import { realDisk } from '../../actors/node/agent/disk/real.ts';
 import type { DiskUsage } from '../../actors/node/agent/ports.ts';
 import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { selectSides } from '../support/sides.ts';
 
 const MIB = 1024 ** 2;
 const CAPACITY = 8 * MIB;
@@ -52,7 +53,7 @@ const sides: Record<string, () => Promise<Side>> = {
   },
 };
 
-describe.each(Object.keys(sides))('the disk usage port: %s', (name) => {
+describe.each(selectSides(Object.keys(sides)))('the disk usage port: %s', (name) => {
   let side: Side;
 
   beforeEach(async () => {

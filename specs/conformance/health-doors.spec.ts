@@ -3,6 +3,7 @@ import { createServer } from 'node:net';
 import { MemoryHealthDoors } from '../../actors/node/agent/health/memory.ts';
 import type { HealthDoors } from '../../actors/node/agent/health/port.ts';
 import { realHealthDoors } from '../../actors/node/agent/health/real.ts';
+import { selectSides } from '../support/sides.ts';
 
 interface DoorsWorld {
   readonly doors: HealthDoors;
@@ -35,24 +36,23 @@ async function freePort(): Promise<number> {
   return port;
 }
 
-test.each([
-  ['real', real],
-  ['memory', memory],
-] as const)(
-  '%s: what is answered is what holds then; a port is one’s, and free afterwards',
-  async (_, make) => {
-    const { doors, ask } = make();
-    const port = await freePort();
-    let status: 200 | 503 = 200;
-    const door = await doors.open(port, () => ({ status, headers: { 'x-own': 'yes' }, body: `${status}` }));
-    expect(await ask(port)).toEqual([200, 'yes', '200']);
-    status = 503;
-    expect(await ask(port)).toEqual([503, 'yes', '503']);
-    await expect(doors.open(port, () => ({ status, headers: {}, body: '' }))).rejects.toMatchObject({
-      code: 'SETUP',
-      message: `cannot listen at port ${port}: address already in use`,
-    });
-    await door.close();
-    expect(await ask(port)).toBeUndefined();
-  },
-);
+test.each(
+  selectSides([
+    ['real', real],
+    ['memory', memory],
+  ] as const),
+)('%s: what is answered is what holds then; a port is one’s, and free afterwards', async (_, make) => {
+  const { doors, ask } = make();
+  const port = await freePort();
+  let status: 200 | 503 = 200;
+  const door = await doors.open(port, () => ({ status, headers: { 'x-own': 'yes' }, body: `${status}` }));
+  expect(await ask(port)).toEqual([200, 'yes', '200']);
+  status = 503;
+  expect(await ask(port)).toEqual([503, 'yes', '503']);
+  await expect(doors.open(port, () => ({ status, headers: {}, body: '' }))).rejects.toMatchObject({
+    code: 'SETUP',
+    message: `cannot listen at port ${port}: address already in use`,
+  });
+  await door.close();
+  expect(await ask(port)).toBeUndefined();
+});

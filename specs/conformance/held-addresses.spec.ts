@@ -7,6 +7,7 @@ import { routeMetric } from '../../actors/node/agent/network/real-routes.ts';
 import { ADDRESS, BRIDGE, type KernelWorld, kernelWorld, OWN, PORT } from '../support/packet-world.ts';
 import { portRoute, routesById } from '../support/port-routes.ts';
 import { until } from '../support/real-cluster.ts';
+import { describeReal, RUNS_REAL, selectSides } from '../support/sides.ts';
 
 // Many small programs are run, each of which takes its time on a busy machine.
 jest.setTimeout(60_000);
@@ -15,9 +16,9 @@ const [ONE, OTHER] = ['192.0.2.50', '192.0.2.51'];
 let world: KernelWorld;
 
 beforeAll(async () => {
-  world = await kernelWorld();
+  if (RUNS_REAL) world = await kernelWorld();
 });
-afterAll(() => world.close());
+afterAll(() => world?.close());
 
 const real = (bridge = BRIDGE, address: string = ADDRESS.node, run = world.run) =>
   new RealHeldAddresses({ bridge, cluster: 'dev', address, run });
@@ -32,7 +33,7 @@ async function answers(to: string): Promise<boolean> {
 const untilAnswers = (to: string) =>
   until(`${to} is answered for`, async () => (await answers(to)) || undefined);
 
-describe.each(['memory', 'kernel'])('held addresses: %s', (name) => {
+describe.each(selectSides(['memory', 'kernel']))('held addresses: %s', (name) => {
   test('a machine answers for those that it keeps, and no others', async () => {
     const memory = new MemoryHeldAddresses();
     const held = name === 'memory' ? memory : real();
@@ -52,7 +53,7 @@ describe.each(['memory', 'kernel'])('held addresses: %s', (name) => {
   });
 });
 
-test.each(['memory', 'kernel'])(
+test.each(selectSides(['memory', 'kernel']))(
   'held addresses: %s: who can take none says so, and lets go',
   async (name) => {
     const memory = new MemoryHeldAddresses();
@@ -77,91 +78,93 @@ test.each(['memory', 'kernel'])(
   },
 );
 
-test('to look whether it could answer changes nothing; a machine whose address no link bears could not', async () => {
-  const rules = async () => (await world.run('nft', ['list', 'ruleset'])).stdout;
-  const before = await rules();
-  await real().check();
-  expect(await rules()).toBe(before);
-  const away = real(BRIDGE, '203.0.113.9');
-  await expect(away.check()).rejects.toThrow('no link bears the address of this machine');
-  await expect(away.keep([ONE!])).rejects.toThrow('no link bears the address of this machine');
-  await away.keep([]);
-});
+describeReal('the real side', () => {
+  test('to look whether it could answer changes nothing; a machine whose address no link bears could not', async () => {
+    const rules = async () => (await world.run('nft', ['list', 'ruleset'])).stdout;
+    const before = await rules();
+    await real().check();
+    expect(await rules()).toBe(before);
+    const away = real(BRIDGE, '203.0.113.9');
+    await expect(away.check()).rejects.toThrow('no link bears the address of this machine');
+    await expect(away.keep([ONE!])).rejects.toThrow('no link bears the address of this machine');
+    await away.keep([]);
+  });
 
-test('the Service is reached there, and no server of the machine’s own, over TCP and UDP', async () => {
-  const targets = [{ ip: ADDRESS.p1, port: PORT, isLocal: true }];
-  const routes = (['tcp', 'udp'] as const).map((protocol) =>
-    portRoute('web', { protocol, targets, balancerIPs: [ONE!], nodePort: 30_080 }),
-  );
-  await world.rules.keep(OWN, routesById(routes));
-  await real().keep([ONE!]);
-  for (const protocol of ['tcp', 'udp'] as const) {
-    const at = (to: string, port: number) => world.ask({ from: 'outside', to, port, protocol });
-    expect(await at(ONE!, 80)).toEqual([{ by: 'p1', kept: false }]);
-    expect(await at(ONE!, 30_080)).toEqual([{ by: 'p1', kept: false }]);
-    expect(await at(ONE!, PORT)).toEqual(['refused']);
-    expect(await at(ADDRESS.node, PORT)).toEqual([{ by: 'node', kept: true }]);
-  }
-  await real().keep([]);
-});
+  test('the Service is reached there, and no server of the machine’s own, over TCP and UDP', async () => {
+    const targets = [{ ip: ADDRESS.p1, port: PORT, isLocal: true }];
+    const routes = (['tcp', 'udp'] as const).map((protocol) =>
+      portRoute('web', { protocol, targets, balancerIPs: [ONE!], nodePort: 30_080 }),
+    );
+    await world.rules.keep(OWN, routesById(routes));
+    await real().keep([ONE!]);
+    for (const protocol of ['tcp', 'udp'] as const) {
+      const at = (to: string, port: number) => world.ask({ from: 'outside', to, port, protocol });
+      expect(await at(ONE!, 80)).toEqual([{ by: 'p1', kept: false }]);
+      expect(await at(ONE!, 30_080)).toEqual([{ by: 'p1', kept: false }]);
+      expect(await at(ONE!, PORT)).toEqual(['refused']);
+      expect(await at(ADDRESS.node, PORT)).toEqual([{ by: 'node', kept: true }]);
+    }
+    await real().keep([]);
+  });
 
-test('an address that ip_vs has on its device is answered for on the link', async () => {
-  const device = deviceOf(BRIDGE);
-  // One that no neighbour has heard of.
-  const third = '192.0.2.52';
-  await world.run('ip', ['link', 'add', device, 'type', 'bridge']);
-  await world.run('ip', ['address', 'add', `${third}/32`, 'dev', device]);
-  await world.run('tee', ['/proc/sys/net/ipv4/conf/all/arp_ignore'], '1\n');
-  expect(await answers(third)).toBe(false);
-  await real().keep([third]);
-  await untilAnswers(third);
-  await real().keep([]);
-  await world.run('ip', ['link', 'delete', device]);
-  await world.run('tee', ['/proc/sys/net/ipv4/conf/all/arp_ignore'], '0\n');
-});
+  test('an address that ip_vs has on its device is answered for on the link', async () => {
+    const device = deviceOf(BRIDGE);
+    // One that no neighbour has heard of.
+    const third = '192.0.2.52';
+    await world.run('ip', ['link', 'add', device, 'type', 'bridge']);
+    await world.run('ip', ['address', 'add', `${third}/32`, 'dev', device]);
+    await world.run('tee', ['/proc/sys/net/ipv4/conf/all/arp_ignore'], '1\n');
+    expect(await answers(third)).toBe(false);
+    await real().keep([third]);
+    await untilAnswers(third);
+    await real().keep([]);
+    await world.run('ip', ['link', 'delete', device]);
+    await world.run('tee', ['/proc/sys/net/ipv4/conf/all/arp_ignore'], '0\n');
+  });
 
-test('neighbours that know another machine by an address learn of its move', async () => {
-  const neighbour = (...words: string[]) => world.runAt('outside', 'ip', ['neigh', ...words]);
-  await neighbour('replace', ONE!, 'lladdr', '02:00:00:00:00:01', 'dev', 'eth0', 'nud', 'stale');
-  await real().keep([ONE!]);
-  // The kernel does not believe that an address moves twice within a second; it is asked for three times.
-  await until('it is known anew', async () =>
-    (await neighbour('show', ONE!)).stdout.includes('02:00:00:00:00:01') ? undefined : true,
-  );
-  await untilAnswers(ONE!);
-  await real().keep([]);
-});
+  test('neighbours that know another machine by an address learn of its move', async () => {
+    const neighbour = (...words: string[]) => world.runAt('outside', 'ip', ['neigh', ...words]);
+    await neighbour('replace', ONE!, 'lladdr', '02:00:00:00:00:01', 'dev', 'eth0', 'nud', 'stale');
+    await real().keep([ONE!]);
+    // The kernel does not believe that an address moves twice within a second; it is asked for three times.
+    await until('it is known anew', async () =>
+      (await neighbour('show', ONE!)).stdout.includes('02:00:00:00:00:01') ? undefined : true,
+    );
+    await untilAnswers(ONE!);
+    await real().keep([]);
+  });
 
-test('the kernel drops by itself what no agent keeps any more', async () => {
-  const leftSeconds = async () => {
-    const { stdout } = await world.run('ip', ['-j', '-4', 'address', 'show', 'dev', 'up0']);
-    return JSON.parse(stdout)[0].addr_info.find((one: any) => one.local === ONE)?.valid_life_time;
-  };
-  await real().keep([ONE!]);
-  expect(await leftSeconds()).toBeLessThanOrEqual(HELD_SECONDS);
-  // As time passes.
-  const how = `metric ${routeMetric(BRIDGE)} valid_lft 2 preferred_lft 2`;
-  const shorten = () => world.run('ip', `address change ${ONE}/32 dev up0 ${how}`.split(' '));
-  await shorten();
-  await real().keep([ONE!]);
-  expect(await leftSeconds()).toBeGreaterThan(2);
-  await shorten();
-  await until('it is gone', async () => ((await leftSeconds()) === undefined ? true : undefined));
-  await real().keep([ONE!]);
-  await untilAnswers(ONE!);
-  await real().keep([]);
-});
+  test('the kernel drops by itself what no agent keeps any more', async () => {
+    const leftSeconds = async () => {
+      const { stdout } = await world.run('ip', ['-j', '-4', 'address', 'show', 'dev', 'up0']);
+      return JSON.parse(stdout)[0].addr_info.find((one: any) => one.local === ONE)?.valid_life_time;
+    };
+    await real().keep([ONE!]);
+    expect(await leftSeconds()).toBeLessThanOrEqual(HELD_SECONDS);
+    // As time passes.
+    const how = `metric ${routeMetric(BRIDGE)} valid_lft 2 preferred_lft 2`;
+    const shorten = () => world.run('ip', `address change ${ONE}/32 dev up0 ${how}`.split(' '));
+    await shorten();
+    await real().keep([ONE!]);
+    expect(await leftSeconds()).toBeGreaterThan(2);
+    await shorten();
+    await until('it is gone', async () => ((await leftSeconds()) === undefined ? true : undefined));
+    await real().keep([ONE!]);
+    await untilAnswers(ONE!);
+    await real().keep([]);
+  });
 
-test('addresses of users and of other nodes on the machine stay', async () => {
-  await world.run('ip', ['address', 'add', `${OTHER}/32`, 'dev', 'up0']);
-  const other = real('troupe999999999');
-  await other.keep([ONE!]);
-  const before = (await world.run('ip', ['-4', 'address'])).stdout;
-  await real().keep([OTHER!]);
-  const own = { from: 'outside', to: OTHER!, port: PORT } as const;
-  expect(await world.ask(own)).toEqual([{ by: 'node', kept: true }]);
-  await real().keep([]);
-  expect((await world.run('ip', ['-4', 'address'])).stdout).toBe(before);
-  await other.keep([]);
-  expect(await answers(ONE!)).toBe(false);
+  test('addresses of users and of other nodes on the machine stay', async () => {
+    await world.run('ip', ['address', 'add', `${OTHER}/32`, 'dev', 'up0']);
+    const other = real('troupe999999999');
+    await other.keep([ONE!]);
+    const before = (await world.run('ip', ['-4', 'address'])).stdout;
+    await real().keep([OTHER!]);
+    const own = { from: 'outside', to: OTHER!, port: PORT } as const;
+    expect(await world.ask(own)).toEqual([{ by: 'node', kept: true }]);
+    await real().keep([]);
+    expect((await world.run('ip', ['-4', 'address'])).stdout).toBe(before);
+    await other.keep([]);
+    expect(await answers(ONE!)).toBe(false);
+  });
 });

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import type { Level, MachineLevels } from '../../actors/node/agent/ports.ts';
 import { MemoryLevels } from '../../actors/node/agent/pressure/memory.ts';
 import { realLevels } from '../../actors/node/agent/pressure/real.ts';
+import { describeReal, selectSides } from '../support/sides.ts';
 
 interface Side {
   readonly levels: MachineLevels;
@@ -42,7 +43,7 @@ const sides: Record<string, () => Promise<Side>> = {
   },
 };
 
-describe.each(Object.keys(sides))('the levels of a machine: %s', (name) => {
+describe.each(selectSides(Object.keys(sides)))('the levels of a machine: %s', (name) => {
   let side: Side;
   beforeEach(async () => {
     side = await sides[name]!();
@@ -68,10 +69,12 @@ describe.each(Object.keys(sides))('the levels of a machine: %s', (name) => {
   });
 });
 
-test('a place that is not there is told nothing of', async () => {
-  const levels = realLevels({
-    nodePath: '/nowhere/at/all',
-    imagePath: () => Promise.reject(new Error('the runtime is away')),
+describeReal('the real side', () => {
+  test('a place that is not there is told nothing of', async () => {
+    const levels = realLevels({
+      nodePath: '/nowhere/at/all',
+      imagePath: () => Promise.reject(new Error('the runtime is away')),
+    });
+    expect(Object.keys(await levels.read()).sort()).toEqual(['memory.available', 'pid.available']);
   });
-  expect(Object.keys(await levels.read()).sort()).toEqual(['memory.available', 'pid.available']);
 });

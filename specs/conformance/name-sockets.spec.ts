@@ -3,6 +3,7 @@ import { DNS_LIMITS } from '../../actors/node/agent/dns/limits.ts';
 import { MemoryNameSockets } from '../../actors/node/agent/dns/memory-sockets.ts';
 import type { NameListener, NameSockets } from '../../actors/node/agent/dns/port.ts';
 import { RealNameSockets } from '../../actors/node/agent/dns/real-sockets.ts';
+import { selectSides } from '../support/sides.ts';
 import { clock, codeOf, text } from './worlds.ts';
 
 const worlds: Record<string, () => NameSockets> = {
@@ -10,7 +11,7 @@ const worlds: Record<string, () => NameSockets> = {
   memory: () => new MemoryNameSockets(clock),
 };
 
-describe.each(Object.keys(worlds))('%s', (world) => {
+describe.each(selectSides(Object.keys(worlds)))('%s', (world) => {
   let sockets: NameSockets;
   let listener: NameListener;
 

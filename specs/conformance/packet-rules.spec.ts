@@ -27,14 +27,15 @@ import {
   OWN,
   PORT,
 } from '../support/packet-world.ts';
+import { describeReal, RUNS_MEMORY, RUNS_REAL } from '../support/sides.ts';
 
 // Many small programs are run, each of which takes its time on a busy machine.
 jest.setTimeout(60_000);
 
-describePacketRules('memory', async () => memoryWorld());
-describePacketRules('nftables', kernelWorld);
+if (RUNS_MEMORY) describePacketRules('memory', async () => memoryWorld());
+if (RUNS_REAL) describePacketRules('nftables', kernelWorld);
 
-describe('in the kernel', () => {
+describeReal('in the kernel', () => {
   const many = (count: number, targets = all): ReturnType<typeof routesOf> =>
     routesOf(
       ...Array.from({ length: count }, (_, index) =>

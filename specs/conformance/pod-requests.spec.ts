@@ -10,6 +10,7 @@ import { connectNats } from '../../messaging/nats/index.ts';
 import { findServer } from '../../messaging/server/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { until } from '../support/real-cluster.ts';
+import { selectSides } from '../support/sides.ts';
 
 interface RequestsWorld {
   readonly requests: PodRequests;
@@ -114,10 +115,12 @@ async function natsPod(): Promise<{ port: number; remove(): Promise<void> }> {
   };
 }
 
-describe.each([
-  ['simulated', simulated],
-  ['real', real],
-] as const)('%s', (_name, make) => {
+describe.each(
+  selectSides([
+    ['simulated', simulated],
+    ['real', real],
+  ] as const),
+)('%s', (_name, make) => {
   let world: RequestsWorld;
   beforeAll(async () => {
     world = await make();

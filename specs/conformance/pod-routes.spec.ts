@@ -5,6 +5,7 @@ import { RealPodRoutes, type Run } from '../../actors/node/agent/network/real-ro
 import type { PodRoute, PodRoutes } from '../../actors/node/agent/network/routes.ts';
 import { vxlanDevice, vxlanIdentifier, vxlanMac } from '../../actors/node/agent/network/vxlan.ts';
 import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { describeReal, selectSides } from '../support/sides.ts';
 
 // Many small programs are run, each of which takes its time on a busy machine.
 jest.setTimeout(60_000);
@@ -76,7 +77,7 @@ const sides: Record<string, () => Promise<Side>> = {
   },
 };
 
-describe.each(Object.keys(sides))('the pod routes port: %s', (name) => {
+describe.each(selectSides(Object.keys(sides)))('the pod routes port: %s', (name) => {
   let side: Side;
 
   beforeEach(async () => {
@@ -132,7 +133,7 @@ describe.each(Object.keys(sides))('the pod routes port: %s', (name) => {
   });
 });
 
-describe('in the kernel', () => {
+describeReal('in the kernel', () => {
   const bridge = 'troupe0123456ab';
   let space: Awaited<ReturnType<typeof namespace>>;
   const open = (more: object = {}) =>

@@ -1,11 +1,14 @@
 // One body for both sides of the Prober port: what is answered, in which words an attempt fails, that nothing stays open.
 import { LONGEST_BODY_BYTES } from '../../actors/node/agent/probes/port.ts';
 import { type ProberWorld, realWorld, simulatedWorld } from '../support/prober-worlds.ts';
+import { selectSides } from '../support/sides.ts';
 
-describe.each([
-  ['simulated', simulatedWorld],
-  ['real', realWorld],
-] as const)('%s', (name, make) => {
+describe.each(
+  selectSides([
+    ['simulated', simulatedWorld],
+    ['real', realWorld],
+  ] as const),
+)('%s', (name, make) => {
   let world: ProberWorld;
   beforeAll(async () => {
     world = await make();

@@ -6,6 +6,7 @@ import {
   type SandboxConfig,
 } from '../../actors/node/agent/runtime/port.ts';
 import { PROGRAMS, type RuntimeWorld, realWorld, simulatedWorld } from '../support/runtime-worlds.ts';
+import { selectSides } from '../support/sides.ts';
 
 async function all(source: AsyncIterable<Uint8Array>): Promise<Buffer> {
   const pieces: Uint8Array[] = [];
@@ -28,10 +29,12 @@ async function until(source: AsyncIterable<Uint8Array>, pattern: RegExp): Promis
 /** Succeeds while the command lives, and does not find itself. */
 const LOOK = ['sh', '-c', 'cat /proc/[0-9]*/cmdline | tr "\\0" " " | grep -q "[s]leep 1234"'];
 
-describe.each([
-  ['containerd', realWorld],
-  ['simulated', simulatedWorld],
-])('streams of the runtime port: %s', (_, open) => {
+describe.each(
+  selectSides([
+    ['containerd', realWorld],
+    ['simulated', simulatedWorld],
+  ]),
+)('streams of the runtime port: %s', (_, open) => {
   let world: RuntimeWorld;
   let image: string;
   let sandbox: string;

@@ -7,15 +7,18 @@ import {
 } from '../../actors/node/agent/runtime/port.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { PROGRAMS, type RuntimeWorld, realWorld, simulatedWorld } from '../support/runtime-worlds.ts';
+import { selectSides } from '../support/sides.ts';
 
 const BOUND_MS = 20_000;
 // The bounds of the waits must speak first: on a busy machine a restart of containerd takes some seconds.
 jest.setTimeout(4 * BOUND_MS);
 
-describe.each([
-  ['containerd', realWorld],
-  ['simulated', simulatedWorld],
-])('the runtime port: %s', (_, open) => {
+describe.each(
+  selectSides([
+    ['containerd', realWorld],
+    ['simulated', simulatedWorld],
+  ]),
+)('the runtime port: %s', (_, open) => {
   let world: RuntimeWorld;
   let image: string;
   let events: RuntimeEvent[];

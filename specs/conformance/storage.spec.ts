@@ -13,6 +13,7 @@ import type { Volumes } from '../../actors/node/agent/volumes/port.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/agent/volumes/real.ts';
 import type { VolumeSource } from '../../actors/volume/protocol.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
+import { describeReal, selectSides } from '../support/sides.ts';
 
 const MIB = 2 ** 20;
 
@@ -103,7 +104,7 @@ const volumeOf = (name: string, source: VolumeSource, more: Partial<MachineVolum
   ...more,
 });
 
-describe.each(Object.keys(sides))('storage: %s', (name) => {
+describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
   let side: Side;
   beforeEach(async () => {
     side = await sides[name]!();
@@ -289,7 +290,7 @@ describe.each(Object.keys(sides))('storage: %s', (name) => {
   });
 });
 
-describe('on the machine', () => {
+describeReal('on the machine', () => {
   let side: Side;
   let programs: string;
   let disk: string | undefined;

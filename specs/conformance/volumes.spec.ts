@@ -20,6 +20,7 @@ import { mountsBelow } from '../../actors/node/agent/runtime/mounts.ts';
 import { MemoryVolumes } from '../../actors/node/agent/volumes/memory.ts';
 import { IN_MEMORY, type Payload, type Volumes } from '../../actors/node/agent/volumes/port.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/agent/volumes/real.ts';
+import { describeReal, selectSides } from '../support/sides.ts';
 
 interface Side {
   readonly volumes: Volumes;
@@ -93,7 +94,7 @@ const bytes = (text: string) => new TextEncoder().encode(text);
 const payload = (files: Record<string, string>, mode = 0o644): Payload =>
   new Map(Object.entries(files).map(([path, text]) => [path, { content: bytes(text), mode }]));
 
-describe.each(Object.keys(sides))('volumes: %s', (name) => {
+describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
   let side: Side;
   let volumes: Volumes;
   beforeEach(async () => {
@@ -292,7 +293,7 @@ describe.each(Object.keys(sides))('volumes: %s', (name) => {
   });
 });
 
-describe('on the machine', () => {
+describeReal('on the machine', () => {
   let root: string;
   beforeEach(async () => {
     root = await mkdtemp(join(tmpdir(), 'troupe-volumes-'));

@@ -9,6 +9,7 @@ import type { Bucket, Bus, Store, WatchEvent, WatchOptions } from '../../messagi
 import { type NatsServer, startNatsServer } from '../../messaging/server/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { newerServer } from '../support/newer-server.ts';
+import { selectSides } from '../support/sides.ts';
 
 export const clock = systemClock();
 
@@ -20,11 +21,11 @@ export interface TwinWorld {
   close(): Promise<void>;
 }
 
-export const WORLDS: readonly (readonly [string, () => Promise<TwinWorld>])[] = [
+export const WORLDS: readonly (readonly [string, () => Promise<TwinWorld>])[] = selectSides([
   ['memory', openMemory],
   ['nats', () => openNats()],
   ['newer nats', () => openNats(newerServer)],
-];
+]);
 
 async function openMemory(): Promise<TwinWorld> {
   const network: MemoryNetwork = memoryNetwork({ clock, random: seededRandom('conformance') });

@@ -35,7 +35,7 @@ test('a wrong command ends with 1 and one line, before anything is installed', (
   expect({ status, stdout, stderr }).toEqual({
     status: 1,
     stdout: '',
-    stderr: 'unknown command "dance"; use npm run demo, npm test or npm run bench\n',
+    stderr: 'unknown command "dance"; use npm run demo, npm test, npm run test:system or npm run bench\n',
   });
 });
 

@@ -18,7 +18,7 @@ test('old versions of Node are refused with the version that is needed', () => {
 
 test('a command it does not have is refused with those it has', () => {
   expect(decide('commandProblem', 'tests')).toBe(
-    'unknown command "tests"; use npm run demo, npm test or npm run bench',
+    'unknown command "tests"; use npm run demo, npm test, npm run test:system or npm run bench',
   );
   expect(decide('commandProblem')).toContain('no command given');
   expect(decide('commandProblem', 'bench')).toBeNull();
@@ -177,11 +177,13 @@ describe('a test run', () => {
       'specs/sim/d.spec.ts',
       'specs/alone/f.spec.ts',
       'specs/kernel/g.spec.ts',
+      'specs/conformance/h.spec.ts',
       'specs/support/e.ts',
     ];
     expect(decide('specFolders', files)).toEqual({
-      parallel: ['sim', 'unit'],
-      serial: ['system'],
+      conformance: ['conformance'],
+      node: ['conformance', 'sim', 'unit'],
+      system: ['system'],
       alone: ['alone'],
       emulated: ['kernel'],
     });

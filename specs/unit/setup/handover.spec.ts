@@ -7,9 +7,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { SETUP } from './in-node.ts';
 
-// Each spec starts Node several times, which takes its time on a busy machine.
-jest.setTimeout(30_000);
-
 const LOCK = JSON.stringify({ packages: { 'node_modules/typescript': { version: '1.0.0' } } });
 const TSC = 'node_modules/typescript/bin/tsc';
 const BIOME = 'node_modules/@biomejs/biome/bin/biome';
@@ -39,6 +36,8 @@ beforeEach(async () => {
     exports.stop = async () => {};`,
     [TSC]: '',
     [BIOME]: '',
+    'specs/conformance/c.spec.ts': '',
+    'setup/debian-specs.json': '{ "packages": [] }',
     'specs/unit/a.spec.ts': '',
     'specs/system/b.spec.ts': '',
     [NEWER_SERVER]: '#!/bin/sh\necho nats-server: v2.15.1\n',
@@ -59,14 +58,22 @@ async function write(contents: Record<string, string>): Promise<void> {
 
 function bootstrap(...args: string[]): { status: number | null; stdout: string; stderr: string } {
   // The programs of the clone come before the machine's.
-  const env = { ...process.env, NATS_SERVER: '', PATH: `${join(root, 'bin')}:${process.env.PATH}` };
+  const env = {
+    ...process.env,
+    NATS_SERVER: '',
+    KUBECTL: 'own',
+    CONTAINERD_2: 'own',
+    PATH: `${join(root, 'bin')}:${process.env.PATH}`,
+  };
   const words = [join(root, 'setup/bootstrap.mjs'), ...args];
   const { status, stdout, stderr } = spawnSync(process.execPath, words, { encoding: 'utf8', env });
   return { status, stdout, stderr: stderr.replace(/\d+\.\d s/g, '0.0 s') };
 }
 
-/** A jest that reports `counts` for each run and ends with `code`. */
-const jestThat = (counts: object, code: number) => `${SHOW}
+/** A jest that prints its side, folders and last argument, reports `counts` for each run and ends with `code`. */
+const jestThat = (counts: object, code: number) => `
+  const folders = process.argv.slice(3, process.argv.indexOf('--ci')).map((path) => require('path').basename(path));
+  console.log(process.env.TROUPE_SPEC_SIDE, folders.join(), process.argv.at(-1));
   require('node:fs').writeFileSync(process.env.TROUPE_SPEC_COUNTS, ${JSON.stringify(JSON.stringify(counts))});
   process.exit(${code});`;
 
@@ -101,17 +108,24 @@ test('sources that do not compile are shown and nothing is started', async () =>
   });
 });
 
-test('test runs specs/system by itself and adds everything up in the last line', async () => {
-  await write({ [JEST]: jestThat({ passed: 20, failed: 0, skipped: 0, brokenFiles: 0 }, 0) });
-  const { status, stdout } = bootstrap('test');
-  const lines = stdout.trim().split('\n');
-  expect(lines).toHaveLength(3);
-  const [first, second] = lines.slice(0, 2).map((line) => JSON.parse(line) as string[]);
-  expect(first!.slice(0, 3)).toEqual(['--roots', join(root, 'specs/unit'), '--ci']);
-  expect(first).not.toContain('--maxWorkers=2');
-  expect(second!.slice(0, 3)).toEqual(['--roots', join(root, 'specs/system'), '--ci']);
-  expect(second).toContain('--maxWorkers=2');
-  expect({ status, last: lines[2] }).toEqual({ status: 0, last: '42 passed, 0 failed' });
+const PASSING = { passed: 20, failed: 0, skipped: 0, brokenFiles: 0 };
+
+test('test runs the memory side and installs no Debian package', async () => {
+  await write({ [JEST]: jestThat(PASSING, 0), 'setup/debian.json': 'not read' });
+  const { status, stdout } = bootstrap('test', 'a.spec');
+  expect([status, stdout]).toEqual([0, 'memory conformance,unit a.spec\n22 passed, 0 failed\n']);
+});
+
+test('test:system runs the real side and the system specs', async () => {
+  await write({ [JEST]: jestThat(PASSING, 0) });
+  const { status, stdout } = bootstrap('test:system', 'b.spec');
+  expect([status, stdout]).toEqual([0, 'real conformance b.spec\nreal system b.spec\n40 passed, 0 failed\n']);
+});
+
+test('a filter that matches no spec fails', async () => {
+  await write({ [JEST]: jestThat({ ...PASSING, passed: 0 }, 0) });
+  const { status, stderr } = bootstrap('test', 'typo');
+  expect([status, stderr]).toEqual([1, expect.stringContaining('no spec in this suite matches "typo"')]);
 });
 
 test('test counts what failed, says where, and goes on to the end', async () => {
@@ -122,10 +136,10 @@ test('test counts what failed, says where, and goes on to the end', async () => 
   const { status, stdout, stderr } = bootstrap('test');
   expect({ status, last: stdout.trim().split('\n').at(-1) }).toEqual({
     status: 1,
-    last: '7 passed, 7 failed',
+    last: '4 passed, 4 failed',
   });
   expect(stderr).toContain('cli/main.ts lint/style\n');
-  expect(stderr).toMatch(/failed in lint: 1\nfailed in specs\/unit: 3\nfailed in specs\/system: 3\n$/);
+  expect(stderr).toMatch(/failed in lint: 1\nfailed in specs\/conformance specs\/unit: 3\n$/);
 });
 
 test('a newer nats-server that cannot be had is told and counted, and the specs run', async () => {
@@ -135,12 +149,12 @@ test('a newer nats-server that cannot be had is told and counted, and the specs 
     [JEST]: jestThat({ passed: 20, failed: 0, skipped: 0, brokenFiles: 0 }, 0),
   });
   await chmod(join(root, 'bin/apt-get'), 0o755);
-  const { status, stdout, stderr } = bootstrap('test');
+  const { status, stdout, stderr } = bootstrap('test:system');
   expect({ status, last: stdout.trim().split('\n').at(-1) }).toEqual({
     status: 1,
-    last: '42 passed, 1 failed',
+    last: '40 passed, 1 failed',
   });
   expect(stderr).toMatch(
-    /failed in programs for specs of clusters: 1: no newer nats-server and kubectl \(.+\); name your own in NATS_SERVER and KUBECTL\n$/,
+    /failed in programs for specs of clusters: 1: no newer nats-server \(.+\); name your own in NATS_SERVER\n$/,
   );
 });

@@ -10,10 +10,10 @@ import { refuseWhereLeft } from '../../actors/node/agent/network/left-addresses.
 import { realArrivals } from '../../actors/node/agent/network/real-arrivals.ts';
 import { untilTaken } from '../../actors/node/agent/proxy/arrivals.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
+import { clock } from '../conformance/worlds.ts';
 import { ADDRESS, BRIDGE, type KernelWorld, kernelWorld, OWN, PORT } from '../support/packet-world.ts';
 import { portRoute, routesById } from '../support/port-routes.ts';
 import { until } from '../support/real-cluster.ts';
-import { clock } from './worlds.ts';
 
 jest.setTimeout(60_000);
 

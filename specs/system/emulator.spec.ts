@@ -4,7 +4,7 @@ import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { SETUP } from './in-node.ts';
+import { SETUP } from '../unit/setup/in-node.ts';
 
 jest.setTimeout(30_000);
 
