@@ -1,6 +1,6 @@
 // `troupe up`: a cluster on this machine. In the foreground it shows what happens and takes everything down on
 // Ctrl-C but for the data; with --detach it leaves the cluster running.
-import { createReadStream } from 'node:fs';
+import { createReadStream, existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
 import { checkProxy } from '../../actors/node/agent/network/packet-rules.ts';
@@ -33,10 +33,11 @@ import { commandName, contextWords, nextLines, nodeLine, sayWarnings } from '../
 import { declareServices, loadBalancerPoolOf, type ServiceFlags, servicesOf } from '../up/service-flags.ts';
 import { careful } from '../up/signals.ts';
 import { bringUp, type Up } from '../up/start.ts';
+import { declareStore, type StoreFlags } from '../up/store-flags.ts';
 import { runSupervisor } from '../up/supervisor.ts';
 import { takeDown } from '../up/take-down.ts';
 
-interface UpFlags extends NodeLimitFlags, LivenessFlags, ProxyFlags, ServiceFlags, ApiFlags {
+interface UpFlags extends StoreFlags, NodeLimitFlags, LivenessFlags, ProxyFlags, ServiceFlags, ApiFlags {
   readonly detach?: boolean;
   readonly directory?: string;
   readonly node?: string;
@@ -55,7 +56,9 @@ const LOOK_MS = 300;
 
 export const command: CommandDefinition<UpFlags> = {
   declare: (on: Command) =>
-    declareApi(declareServices(declareProxy(declareLiveness(declareReplicas(declareNodeLimits(on))))))
+    declareApi(
+      declareServices(declareProxy(declareLiveness(declareReplicas(declareNodeLimits(declareStore(on)))))),
+    )
       .option('-d, --detach', 'leave the cluster running in the background')
       .option('--directory <path>', 'where everything is kept (default: /var/lib/troupe/<cluster>)')
       .option('--node <name>', 'name of the node (default: the name of this machine)')
@@ -157,7 +160,8 @@ async function started(session: Session, given: Started): Promise<Up> {
   const liveness = livenessOf(flags, 'up');
   const services = servicesOf(flags, 'up');
   const loadBalancerPool = loadBalancerPoolOf(flags, 'up');
-  const fresh = readPlan(placeOf(directory)) === undefined;
+  // A restored store has no plan yet.
+  const fresh = readPlan(placeOf(directory)) === undefined && !existsSync(placeOf(directory).nats);
   const options = {
     directory,
     cluster,
@@ -182,7 +186,7 @@ async function started(session: Session, given: Started): Promise<Up> {
     loadBalancerPool,
   };
   try {
-    return await bringUp({ ...options, clock, progress, withinMs, signal: io.signal });
+    return await bringUp({ ...options, store: flags, clock, progress, withinMs, signal: io.signal });
   } catch (error) {
     // What was never up is of no use to anybody; what was kept from before is.
     if (!(error instanceof UsageError))

@@ -2,6 +2,9 @@
 // end. A part that already runs, left by a supervisor that was killed, is taken over rather than started twice.
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, renameSync, statSync } from 'node:fs';
+import type { PrivateStore } from '../../daemon/store/maintenance.ts';
+import { ensurePrepared } from '../../daemon/store/private-store.ts';
+import { CheckpointRecorder } from '../../daemon/store/recorder.ts';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { type NatsServer, startNatsServer } from '../../messaging/server/index.ts';
@@ -106,9 +109,13 @@ export class ServerPart implements Part {
   readonly #place: Place;
   readonly #plan: Plan;
   readonly #clock: Clock;
+  readonly #store: PrivateStore;
+  readonly #log: (line: string) => void;
   #server: NatsServer | undefined;
 
-  constructor(place: Place, plan: Plan, clock: Clock) {
+  constructor(place: Place, plan: Plan, clock: Clock, log: (line: string) => void) {
+    this.#store = { directory: place.nats, cluster: plan.cluster, clock };
+    this.#log = log;
     this.#place = place;
     this.#plan = plan;
     this.#clock = clock;
@@ -123,6 +130,7 @@ export class ServerPart implements Part {
   }
 
   async start(): Promise<void> {
+    for (const warning of await ensurePrepared(this.#store)) this.#log(`WARNING: ${warning}`);
     this.#server = await startNatsServer({
       directory: this.#place.nats,
       name: `troupe-${this.#plan.cluster}`,
@@ -135,8 +143,13 @@ export class ServerPart implements Part {
     });
   }
 
-  /** A server whose disk was full lives on with a store that is dead until it is started again: then it is ended. */
   async ended(signal: AbortSignal): Promise<string> {
+    const recorder = new CheckpointRecorder(this.#store, this.#server!, this.#log);
+    return this.#monitor(signal).finally(() => recorder.stop(signal.aborted));
+  }
+
+  /** A server whose disk was full lives on with a store that is dead until it is started again: then it is ended. */
+  async #monitor(signal: AbortSignal): Promise<string> {
     const store = new StoreWatch(this.#clock);
     let renewAtMs = this.#clock.monotonic() + RENEW_MS;
     while (!signal.aborted && this.pid !== undefined && isAlive(this.pid)) {

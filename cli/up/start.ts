@@ -20,6 +20,7 @@ import type { Progress } from './progress.ts';
 import { untilReady } from './ready.ts';
 import { isAlive, roleProcesses, SUPERVISE } from './roles.ts';
 import { sayWarnings } from './say.ts';
+import { applyStoreFlags, type StoreFlags } from './store-flags.ts';
 
 export interface UpOptions {
   readonly directory: string;
@@ -48,6 +49,7 @@ export interface UpOptions {
   readonly liveness?: Plan['liveness'];
   readonly services?: Plan['services'];
   readonly loadBalancerPool?: string;
+  readonly store?: StoreFlags;
   readonly clock: Clock;
   readonly progress: Progress;
   readonly signal: AbortSignal;
@@ -73,7 +75,10 @@ export interface Up {
 export async function bringUp(options: UpOptions): Promise<Up> {
   const running = supervisorOf(options.directory);
   const former = readPlan(placeOf(options.directory));
-  if (running !== undefined && former) return arrived(options, former, running, true);
+  if (running !== undefined && former) {
+    await applyStoreFlags(options, former, true);
+    return arrived(options, former, running, true);
+  }
   const plan = planOf(options, former);
   if (plan.listen && !plan.privateServer)
     throw new UsageError('--listen is for a private nats-server, and this cluster has others', 'up');
@@ -83,6 +88,7 @@ export async function bringUp(options: UpOptions): Promise<Up> {
     const how = `${place.directory} belongs to a cluster with the ${former.runtime} runtime`;
     throw new UsageError(`${how}: take it down first, or choose another --directory`, 'down');
   }
+  await applyStoreFlags(options, plan);
   if (options.keys) await takeKeys(options.keys, place);
   writePlan(place, plan);
   if (options.external) await saveContext(place.context, { ...options.external, cluster: plan.cluster });

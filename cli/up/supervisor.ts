@@ -37,7 +37,7 @@ export async function supervise(options: SupervisorOptions): Promise<void> {
     await prepareTrust(serverPaths(place.nats), plan.cluster, membersOf(plan));
     await saveContexts(place, plan, plan.servers);
   } else if (plan.privateServer) {
-    const part = new ServerPart(place, plan, clock);
+    const part = new ServerPart(place, plan, clock, options.log);
     await part.start();
     const { url, credentials, version, adopted } = part.server!;
     await saveContexts(place, plan, { url, ca: credentials.ca });

@@ -2,7 +2,7 @@
 // encryption. Each change first saves the intended contents as a journal, so the next start completes a change that
 // was interrupted.
 import { existsSync } from 'node:fs';
-import { mkdir, rename, rm } from 'node:fs/promises';
+import { mkdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
 import { syncPath } from '../../messaging/server/durable-file.ts';
 import {
@@ -34,6 +34,8 @@ export interface PrepareOptions {
 }
 
 const journalPath = (directory: string): string => join(directory, 'pending.backup');
+const checkedPath = (directory: string): string => join(directory, 'checked');
+const CHECK_VALID_MS = 10_000;
 
 /**
  * Call before the private server starts; a running server is not checked. Returns warnings.
@@ -61,6 +63,17 @@ export async function prepareStore(store: PrivateStore, options: PrepareOptions 
   }
   warnings.push(...(await verify(store, acceptDataLoss)));
   if (given && !current) await encrypt(store, given);
+  if (existsSync(directory)) await writeFile(checkedPath(directory), '', { mode: 0o600 });
+  return warnings;
+}
+
+/** For the supervisor: {@link prepareStore}, unless the command that started it has just done that. */
+export async function ensurePrepared(store: PrivateStore): Promise<string[]> {
+  const mark = checkedPath(store.directory);
+  const checked = await stat(mark).catch(() => undefined);
+  const isChecked = checked && Math.abs(store.clock.now() - checked.mtimeMs) < CHECK_VALID_MS;
+  const warnings = isChecked ? [] : await prepareStore(store);
+  await rm(mark, { force: true });
   return warnings;
 }
 

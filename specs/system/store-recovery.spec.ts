@@ -166,7 +166,11 @@ describe.each([
     const issued = await serve(async (bucket, access) => {
       const last = await bucket.put('widgets.default.later', encode(1));
       await expect(restoreStore(store, backup)).rejects.toThrow('is running');
+      // A consumer left open must not stall the server when the sequence jumps.
+      const open = bucket.watch()[Symbol.asyncIterator]();
+      await open.next();
       await loadSnapshot(access, backup);
+      await open.return?.();
       const watch = bucket.watch({ fromRevision: last + 1 })[Symbol.asyncIterator]();
       await expect(watch.next()).rejects.toMatchObject({ code: 'GONE' });
       return bucket.lastRevision();
