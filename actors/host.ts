@@ -12,6 +12,8 @@ import { Budgets } from './disruption/budgets.ts';
 import type { ActorDefinition } from './kernel/definition.ts';
 import { Host, type HostOptions } from './kernel/host.ts';
 import { openBuckets } from './kernel/host-buckets.ts';
+import { Compactor } from './kernel/store/compactor.ts';
+import { checkedRetention, type Retention } from './kernel/store/retention.ts';
 import { nodeActor } from './node/actor.ts';
 import { nodeRules } from './node/authority/rules.ts';
 import { LIVENESS, Liveness, type LivenessLimits } from './node/liveness.ts';
@@ -92,6 +94,8 @@ export interface StartHostOptions extends Omit<HostOptions, 'definitions' | 'net
   readonly services?: Partial<ServiceRanges>;
   /** Addresses of load balancers, where none are configured yet: networks or ranges, separated by commas. */
   readonly loadBalancerPool?: string;
+  /** Changes how much history the whole cluster keeps. Default: the stored setting. */
+  readonly historyRetention?: Retention;
 }
 
 export interface RunningHost extends AsyncDisposable {
@@ -105,6 +109,7 @@ export interface RunningHost extends AsyncDisposable {
 /** Starts a host; resolves when it serves the API and holds its share of the actors. */
 export async function startHost(options: StartHostOptions): Promise<RunningHost> {
   const pool = options.loadBalancerPool === undefined ? undefined : poolConfig(options.loadBalancerPool);
+  const retention = checkedRetention(options.historyRetention);
   const opened = await openBuckets(options, { services: rangesToSettle(options.services) });
   const ranges = settledRanges(opened.settled, options.cluster, options.services);
   const definitions = [...definitionsFor(ranges), ...(options.definitions ?? [])];
@@ -115,6 +120,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   const limits = { ...LIVENESS, ...options.liveness };
   // What looks at the view and speaks to actors of this host; the last is stopped first.
   const watchers = [
+    new Compactor(kernel, retention),
     new Liveness(kernel, limits),
     new Tenants(kernel, limits.checkMs),
     new Budgets(kernel, limits.checkMs),

@@ -3,6 +3,7 @@
 import { type RunningHost, startHost } from '../actors/host.ts';
 import type { ActorDefinition } from '../actors/kernel/definition.ts';
 import { KERNEL_LIMITS, type KernelLimits } from '../actors/kernel/limits.ts';
+import type { Retention } from '../actors/kernel/store/retention.ts';
 import type { View } from '../actors/kernel/view.ts';
 import type { ServiceRanges } from '../actors/service/settled.ts';
 import { Client } from '../messaging/client/index.ts';
@@ -46,6 +47,8 @@ export interface ClusterOptions {
   readonly services?: Partial<ServiceRanges>;
   /** Addresses of load balancers: networks or ranges, separated by commas. */
   readonly loadBalancerPool?: string;
+  /** How much history the store keeps. Default for a new cluster: one hour and 256 MiB. */
+  readonly historyRetention?: Retention;
   /** Limits of the hosts, such as `maxReplicas` and `maxPods`. */
   readonly limits?: Partial<KernelLimits>;
   readonly clock?: Clock;
@@ -117,6 +120,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
         name: `h${index}`,
         definitions,
         limits: options.limits,
+        historyRetention: options.historyRetention,
         services,
         loadBalancerPool,
       });

@@ -1,6 +1,6 @@
 // The settings of a bucket and the refusal of a write, the same in both worlds.
 import { TroupeError } from '../schemas/errors.ts';
-import type { BucketOptions } from './ports.ts';
+import type { BucketOptions, Entry } from './ports.ts';
 
 /** Values a bucket keeps per key unless told otherwise; also the most that the KV specification allows. */
 export const MAX_HISTORY = 64;
@@ -40,6 +40,12 @@ export function checkOptions(name: string, options: BucketOptions): void {
   const { history } = settingsOf(options);
   if (Number.isInteger(history) && history >= 1 && history <= MAX_HISTORY) return;
   throw new TroupeError('BAD_REQUEST', `bucket "${name}": history must be from 1 to ${MAX_HISTORY}`);
+}
+
+/** True if a key whose newest entry is `newest` can be trimmed up to `revision` without losing its current value. */
+export function canTrim(newest: Entry | undefined, revision: number): boolean {
+  if (!newest) return false;
+  return newest.revision > revision || (newest.revision === revision && newest.operation === 'delete');
 }
 
 export function staleRevision(bucket: string, key: string, expected: number, revision?: number): TroupeError {

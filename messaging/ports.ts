@@ -173,6 +173,19 @@ export interface BucketOptions {
   readonly replicas?: number;
 }
 
+export interface BucketUsage {
+  readonly entries: number;
+  /** Keys with at least one entry, tombstones included. */
+  readonly keys: number;
+  readonly sizeBytes: number;
+  /** The oldest revision that a watch can start from. */
+  readonly firstRevision: number;
+  /** What the quota of the bucket or its account still allows; undefined without a quota. */
+  readonly freeBytes: number | undefined;
+  /** False if the bucket's settings prevent overwriting removed values on disk. */
+  readonly canErase: boolean;
+}
+
 /**
  * A key-value bucket with one revision over all keys. Reads come from the leader.
  * Write errors: `STALE_REVISION` (certainly not written), `UNSURE` (perhaps written: reading tells), `UNAVAILABLE`
@@ -194,6 +207,12 @@ export interface Bucket {
   delete(key: string, expected: number): Promise<number>;
   /** Kept entries of one key, oldest first, deletions included. */
   history(key: string): Promise<Entry[]>;
+  /**
+   * Removes a key's entries up to and including `revision`, oldest first. Does nothing if that would remove the current
+   * value. `erase` also overwrites them on disk. Watches skip removed entries without notice.
+   */
+  trim(key: string, revision: number, options?: { readonly erase?: boolean }): Promise<void>;
+  usage(): Promise<BucketUsage>;
   /** The newest revision of the bucket, as the leader knows it. */
   lastRevision(): Promise<number>;
   /** When the bucket was created, in epoch milliseconds. A memory bucket is created again after a server restart. */

@@ -7,6 +7,7 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { backOff } from './limits.ts';
 import { decodeRecord, encodeRecord } from './record.ts';
+import { DEFAULT_RETENTION } from './store/retention.ts';
 
 /** Longer than NATS takes to choose a leader. */
 const PATIENCE_MS = 15_000;
@@ -46,7 +47,7 @@ async function settle(bucket: Bucket, world: World, cluster: string, wanted: Set
   const entry = await bucket.get(key);
   const kept = entry?.operation === 'put' ? decodeRecord(entry.value, key) : undefined;
   const before = kept?.object.spec ?? {};
-  const spec: Settled = { ...wanted, ...before };
+  const spec: Settled = { ...wanted, ...(kept ? before : { historyRetention: DEFAULT_RETENTION }) };
   if (kept && Object.keys(wanted).every((field) => field in before)) return spec;
   if (!entry && (await bucket.lastRevision()) > 0) await refuseDamaged(bucket, key);
   const { actor, object } = kept ?? clusterRecord(world, cluster);

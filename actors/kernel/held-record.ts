@@ -16,7 +16,7 @@ export class HeldRecord {
   private readonly host: ActivationHost;
   private held: Loaded | undefined;
   private known = false;
-  /** The revision of what is held, or of its deletion; 0: there has never been one. */
+  /** The revision of what is held, or of its deletion; 0: the store has no entry. */
   private revision = 0;
   /** The newest revision that the view has shown. */
   private newest = 0;
@@ -51,6 +51,8 @@ export class HeldRecord {
     const record = stored && upgraded(stored, this.definition, this.key);
     this.storedVersion = stored ? versionOf(stored) : 1;
     this.follow(record, entry?.revision ?? 0);
+    // The tombstone that the view reported may have been compacted since.
+    if (!entry) this.newest = 0;
     // A leader that was deposed and has not heard of it reads what is old.
     this.noticed(this.host.view.get(this.key)?.revision ?? 0);
     this.known = true;

@@ -31,6 +31,7 @@ import type { ActorRecord } from './record.ts';
 import { Router, type Sender } from './router.ts';
 import { Shards } from './shards.ts';
 import type { Effect } from './step.ts';
+import { CompactedLog } from './store/compacted-log.ts';
 import { Tenure } from './tenure.ts';
 import { readableBy, StoredVersions } from './versions.ts';
 import { type Change, View } from './view.ts';
@@ -105,7 +106,12 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.incarnation = random.uuid();
     const newId = () => this.nextId();
     this.router = new Router({ bus, clock, subjects: this.subjects, limits, newId });
-    this.view = new View({ bucket: buckets.objects, clock, trace, ...backlogLimits(limits) });
+    this.view = new View({
+      bucket: new CompactedLog(buckets.objects),
+      clock,
+      trace,
+      ...backlogLimits(limits),
+    });
     this.notes = new Notes({
       bucket: buckets.events,
       clock,

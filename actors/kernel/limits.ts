@@ -37,6 +37,10 @@ export interface KernelLimits {
   readonly notesInFlight: number;
   /** How long a Kubernetes Event is kept. */
   readonly eventTtlMs: number;
+  /** How long a replaced or deleted Secret value stays in the store, so that live watches see every change. */
+  readonly secretHistoryMs: number;
+  /** How long a tombstone outlasts its object's values: more than nats-server's sync interval of two minutes. */
+  readonly tombstoneGraceMs: number;
   /** Largest `replicas` of a workload, and largest `parallelism` of a Job. */
   readonly maxReplicas: number;
   /** Pods in the cluster, finished ones included. Creations that are in flight together can overshoot it. */
@@ -62,6 +66,8 @@ export const KERNEL_LIMITS: KernelLimits = {
   usageAtOnce: 256,
   notesInFlight: 1_000,
   eventTtlMs: 3_600_000,
+  secretHistoryMs: 2_000,
+  tombstoneGraceMs: 150_000,
   maxReplicas: 10_000,
   maxPods: 60_000,
 };

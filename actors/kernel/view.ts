@@ -239,8 +239,15 @@ export class View {
         entries = new Map();
         this.kinds.set(plural, entries);
       }
+      // A resynchronisation may skip the deletion between two objects of one name.
+      const isReplaced =
+        before && !this.whole && before.record.object.metadata.uid !== now.record.object.metadata.uid;
+      if (isReplaced) {
+        entries.delete(entry.key);
+        this.tell({ key: entry.key, revision: entry.revision - 1, now: undefined, before });
+      }
       entries.set(entry.key, now);
-      this.tell({ key: entry.key, revision: entry.revision, now, before });
+      this.tell({ key: entry.key, revision: entry.revision, now, before: isReplaced ? undefined : before });
     }
     if (this.whole) this.wake();
   }

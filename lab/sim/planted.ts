@@ -34,6 +34,8 @@ function passedOn(bucket: Bucket): Bucket {
     put: (key, value) => bucket.put(key, value),
     delete: (key, expected) => bucket.delete(key, expected),
     history: (key) => bucket.history(key),
+    trim: (key, revision, options) => bucket.trim(key, revision, options),
+    usage: () => bucket.usage(),
     lastRevision: () => bucket.lastRevision(),
     watch: (options) => bucket.watch(options),
   };

@@ -247,6 +247,8 @@ export class SimProcess {
       delete: async (key, expected) =>
         acknowledged(key, expected, await this.awake(bucket.delete(key, expected))),
       history: (key) => this.awake(bucket.history(key)),
+      trim: (key, revision, options) => this.awake(bucket.trim(key, revision, options)),
+      usage: () => this.awake(bucket.usage()),
       lastRevision: () => this.awake(bucket.lastRevision()),
       watch: (options?: WatchOptions) => this.iterate<WatchEvent>(bucket.watch(options)),
     };

@@ -1,7 +1,7 @@
 // What a bucket holds: entries by key and by revision, bounded by history and age. Synchronous and free of faults;
 // `bucket.ts` is how a client reaches it.
-import { type BucketSettings, NEVER, staleRevision } from '../buckets.ts';
-import type { Entry } from '../ports.ts';
+import { type BucketSettings, canTrim, NEVER, staleRevision } from '../buckets.ts';
+import type { BucketUsage, Entry } from '../ports.ts';
 import { covers, SubjectTree } from './subject-tree.ts';
 
 /** A live watch: told of each new entry, and of the bucket's end. */
@@ -77,6 +77,21 @@ export class BucketState {
     }
     for (const observer of this.observers.match(key)) observer.onEntry(entry);
     return revision;
+  }
+
+  trim(key: string, revision: number, nowMs: number): void {
+    if (!canTrim(this.newest(key, nowMs), revision)) return;
+    const kept = this.#byKey.get(key)!;
+    while (kept[0] && kept[0].revision <= revision) this.#byRevision.delete(kept.shift()!.revision);
+    if (kept.length === 0) this.#byKey.delete(key);
+  }
+
+  usage(nowMs: number): BucketUsage {
+    const firstRevision = this.firstRevision(nowMs);
+    let sizeBytes = 0;
+    for (const { key, value } of this.#byRevision.values()) sizeBytes += key.length + value.length;
+    const counts = { entries: this.#byRevision.size, keys: this.#byKey.size };
+    return { ...counts, sizeBytes, firstRevision, freeBytes: undefined, canErase: true };
   }
 
   /** The newest entry of each key, deletions left out, in order of revision. */

@@ -3,7 +3,7 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import type { BucketSettings } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
-import type { Bucket, Entry, WatchEvent, WatchOptions } from '../ports.ts';
+import type { Bucket, BucketUsage, Entry, WatchEvent, WatchOptions } from '../ports.ts';
 import type { BucketState } from './bucket-state.ts';
 import { type Client, clockOf } from './client.ts';
 import type { ReadFate, WriteFate } from './faults.ts';
@@ -47,6 +47,15 @@ export class MemoryBucket implements Bucket {
   async history(key: string): Promise<Entry[]> {
     checkKey(key);
     return this.#read(key, (state, nowMs) => state.history(key, nowMs).map((entry) => copyOf(entry)!));
+  }
+
+  async trim(key: string, revision: number): Promise<void> {
+    checkKey(key);
+    return this.#read(key, (state, nowMs) => state.trim(key, revision, nowMs));
+  }
+
+  async usage(): Promise<BucketUsage> {
+    return this.#read('', (state, nowMs) => state.usage(nowMs));
   }
 
   async lastRevision(): Promise<number> {

@@ -2,16 +2,17 @@
 // revision in a header; reads go to the stream's leader, never to a follower, so that a read sees every write
 // acknowledged before it.
 import { TroupeError } from '../../schemas/errors.ts';
-import { NEVER, staleRevision } from '../buckets.ts';
+import { canTrim, NEVER, staleRevision } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import { decode } from '../envelope.ts';
-import type { Bucket, Entry, Headers, WatchEvent, WatchOptions } from '../ports.ts';
+import type { Bucket, BucketUsage, Entry, Headers, WatchEvent, WatchOptions } from '../ports.ts';
 import type { Elections } from './elections.ts';
 import type { Link } from './link.ts';
 import { isLeaderless, patiently, READ_MS } from './patience.ts';
 import { type ApiError, isRefused, REFUSAL, Refused, refusalToError } from './refusals.ts';
 import type { NoReply } from './reply-mux.ts';
 import { entryOf, type StreamApi, type StreamInfo } from './stream-api.ts';
+import { usageOf } from './usage.ts';
 import { watchStream } from './watch.ts';
 
 const EXPECTED = 'Nats-Expected-Last-Subject-Sequence';
@@ -24,6 +25,8 @@ export interface BucketInput {
   readonly elections: Elections;
   readonly name: string;
   readonly stream: string;
+  /** False for a stream with `deny_delete`, which can only be purged. */
+  readonly canDelete: boolean;
   readonly writeTimeoutMs: number;
   readonly closing: AbortSignal;
   /** Looks at the stream again; makes it anew when it lived in memory and was lost, else throws NOT_FOUND. */
@@ -62,6 +65,25 @@ export class NatsBucket implements Bucket {
       entries.push(entry);
       seq = entry.revision + 1;
     }
+  }
+
+  async trim(key: string, revision: number, { erase = false } = {}): Promise<void> {
+    const { api, stream, canDelete } = this.#input;
+    const subject = this.#prefix + key;
+    if (revision < 1 || !canTrim(await this.get(key), revision)) return;
+    // A purge leaves the bytes in the block file, and nats-server 2.9 does not credit it to the account's quota.
+    if (!canDelete) return this.#read(() => api.purge(stream, subject, revision));
+    for (let seq = 1; seq <= revision; ) {
+      const oldest = await this.#read(() => api.message(stream, { seq, next_by_subj: subject }));
+      if (!oldest || oldest.seq > revision) return;
+      await this.#read(() => api.deleteMessage(stream, oldest.seq, erase));
+      seq = oldest.seq + 1;
+    }
+  }
+
+  usage(): Promise<BucketUsage> {
+    const { api, stream } = this.#input;
+    return this.#read(async () => usageOf(await api.info(stream), await api.account()));
   }
 
   async lastRevision(): Promise<number> {
@@ -118,9 +140,9 @@ export class NatsBucket implements Bucket {
   /** The key has a revision although none was expected: that is fine when it is a deletion. */
   async #updateDeleted(key: string, value: Uint8Array): Promise<number> {
     const newest = await this.get(key);
-    if (newest?.operation !== 'delete') throw staleRevision(this.name, key, 0, newest?.revision);
+    if (newest?.operation === 'put') throw staleRevision(this.name, key, 0, newest.revision);
     try {
-      return await this.#write(key, value, expecting(newest.revision));
+      return await this.#write(key, value, expecting(newest?.revision ?? NEVER));
     } catch (error) {
       throw this.#refused(error, key, 0);
     }

@@ -57,6 +57,7 @@ export class NatsStore implements Store {
       elections: this.#elections,
       name,
       stream: streamOf(name),
+      canDelete: info.config.deny_delete !== true,
       writeTimeoutMs: this.#options.writeTimeoutMs,
       closing: this.#closing.signal,
       revive: () => this.#revive(name),
@@ -173,7 +174,8 @@ function streamConfig(bucket: string, options: BucketOptions, version: string): 
     max_bytes: -1,
     max_msg_size: -1,
     allow_rollup_hdrs: true,
-    deny_delete: true,
+    // Unlike ADR-8: only a message delete overwrites a value on disk, and the setting cannot be lifted later.
+    deny_delete: false,
     ...(featuresOf(version).directGet ? { allow_direct: true } : {}),
   };
 }

@@ -1,4 +1,5 @@
 // JetStream's own requests that a bucket needs, as JSON over the connection. What it refuses is thrown as it says it.
+import { hasCode } from '../../schemas/errors.ts';
 import { decode, encode } from '../envelope.ts';
 import type { Entry } from '../ports.ts';
 import { ASSIGNERS, type Elections } from './elections.ts';
@@ -18,9 +19,21 @@ export interface StreamConfig {
 export interface StreamInfo {
   readonly config: StreamConfig;
   readonly created: string;
-  readonly state: { readonly first_seq: number; readonly last_seq: number };
+  readonly state: {
+    readonly first_seq: number;
+    readonly last_seq: number;
+    readonly messages: number;
+    readonly bytes: number;
+    readonly num_subjects?: number;
+  };
   /** Absent on a server that is alone. */
   readonly cluster?: ClusterInfo;
+}
+
+export interface AccountInfo {
+  readonly storage: number;
+  readonly limits: { readonly max_storage: number };
+  readonly tiers?: Readonly<Record<string, AccountInfo>>;
 }
 
 export interface ClusterInfo {
@@ -84,6 +97,30 @@ export class StreamApi {
       return (answer as { message: StoredMessage }).message;
     } catch (error) {
       if (isRefused(error, REFUSAL.messageNotFound)) return undefined;
+      throw error;
+    }
+  }
+
+  async deleteMessage(stream: string, seq: number, erase: boolean): Promise<void> {
+    try {
+      await this.#ask(`STREAM.MSG.DELETE.${stream}`, { seq, no_erase: !erase }, this.#timeoutMs);
+    } catch (error) {
+      // The code for a message that is already gone differs between server versions.
+      if (!(error instanceof Refused) || (await this.message(stream, { seq }))) throw error;
+    }
+  }
+
+  /** Removes a subject's messages up to and including `seq`. */
+  async purge(stream: string, filter: string, seq: number): Promise<void> {
+    await this.#ask(`STREAM.PURGE.${stream}`, { filter, seq: seq + 1 }, this.#timeoutMs);
+  }
+
+  /** Undefined if this user may not read it. */
+  async account(): Promise<AccountInfo | undefined> {
+    try {
+      return (await this.#ask('INFO', undefined, this.#timeoutMs)) as AccountInfo;
+    } catch (error) {
+      if (hasCode(error, 'FORBIDDEN')) return undefined;
       throw error;
     }
   }

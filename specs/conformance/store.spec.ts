@@ -27,6 +27,31 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
     for (let index = 0; index < count; index += 1) await bucket.put(key(index), text(String(index)));
   };
 
+  describe('trim', () => {
+    const revisions = async (key: string) => (await other.history(key)).map(({ revision }) => revision);
+
+    test('removes old entries of one key and never its current value', async () => {
+      await fill(6, (index) => (index % 2 === 0 ? 'a' : 'b'));
+      await Promise.all([bucket.trim('a', 3, { erase: true }), other.trim('a', 3)]);
+      for (const revision of [5, 6]) await bucket.trim('a', revision);
+      expect([await revisions('a'), await revisions('b')]).toEqual([[5], [2, 4, 6]]);
+      expect(await bucket.usage()).toMatchObject({ entries: 4, keys: 2, firstRevision: 2, canErase: true });
+      expect(await bucket.update('a', text('next'), 5)).toBe(7);
+    });
+
+    test('a trimmed tombstone frees the key, and stale writers are still refused', async () => {
+      await fill(2, (index) => `k${index}`);
+      await bucket.delete('k1', 2);
+      await bucket.put('k0', text('later'));
+      await bucket.trim('k1', 3);
+      expect(await other.get('k1')).toBeUndefined();
+      expect(await bucket.usage()).toMatchObject({ entries: 2, keys: 1 });
+      for (const stale of [2, 3])
+        expect(await codeOf(other.update('k1', text('x'), stale))).toBe('STALE_REVISION');
+      expect(await other.update('k1', text('new'), NEVER)).toBe(5);
+    });
+  });
+
   describe('compare and set', () => {
     test('writes at the expected revision only', async () => {
       expect(await bucket.update('k', text('one'), 0)).toBe(1);

@@ -25,6 +25,7 @@ test('a host that says nothing gives from what the first one said, also after al
   expect(JSON.parse(Buffer.from(entry!.value).toString()).object.spec).toEqual({
     shards: 64,
     services: NARROW,
+    historyRetention: { maxAgeMs: 3_600_000, maxBytes: 256 * 2 ** 20 },
   });
 });
 

@@ -1,0 +1,43 @@
+// The record of how far the object store is compacted. It only moves forward.
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { Bucket } from '../../../messaging/ports.ts';
+import { changeKept, keptRecord, readKept } from '../kept.ts';
+import type { ActorRecord } from '../record.ts';
+
+export interface CompactionMark {
+  /** Values that were replaced or deleted at or before this revision may be gone. */
+  readonly compactedRevision: number;
+  /** Tombstones up to this revision may be gone. Never above `compactedRevision`. */
+  readonly tombstoneRevision: number;
+}
+
+const ID: ActorId = { plural: 'compactions', namespace: '', name: 'history' };
+export const MARK_KEY = keyOf(ID);
+
+/** Both revisions are 0 in a store that was never compacted. */
+export async function readMark(bucket: Bucket): Promise<CompactionMark> {
+  return markIn((await readKept(bucket, ID))?.record);
+}
+
+export async function advanceMark(bucket: Bucket, to: Partial<CompactionMark>): Promise<void> {
+  await changeKept(bucket, ID, (record) => {
+    const before = markIn(record);
+    const tombstoneRevision = Math.max(before.tombstoneRevision, to.tombstoneRevision ?? 0);
+    const compactedRevision = Math.max(
+      before.compactedRevision,
+      to.compactedRevision ?? 0,
+      tombstoneRevision,
+    );
+    const status = { compactedRevision, tombstoneRevision };
+    return keptRecord({
+      apiVersion: 'troupe.dev/v1',
+      kind: 'Compaction',
+      metadata: { name: ID.name },
+      status,
+    });
+  });
+}
+
+function markIn(record: ActorRecord | undefined): CompactionMark {
+  return { compactedRevision: 0, tombstoneRevision: 0, ...(record?.object.status as object | undefined) };
+}

@@ -1,0 +1,141 @@
+// One host's term as compactor: it indexes the log and removes obsolete entries in bounded batches.
+//
+// A deleted object leaves in two steps: first its values, then, after a grace period, its tombstone. nats-server makes
+// removals durable only at its next sync, so a crash could otherwise restore a value without its tombstone. Every step
+// is idempotent and `Bucket.trim` never removes a current value, so two compactors at once do no harm.
+import type { Bucket, Clock } from '../../../messaging/ports.ts';
+import type { KernelLimits } from '../limits.ts';
+import { advanceMark } from './compaction-mark.ts';
+import { HistoryIndex, isSecret, type Obsolete, type Write } from './history-index.ts';
+import { DEFAULT_RETENTION, type Retention } from './retention.ts';
+
+const BATCH_ENTRIES = 1_000;
+const PARALLEL_KEYS = 16;
+/** Writes buffered between passes. Any more are read from the store. */
+const MAX_RECENT = 100_000;
+/** History may fill this share of the quota that current objects and other streams leave. */
+const QUOTA_SHARE = 0.25;
+const QUOTA_CHECK_MS = 10_000;
+/** Expiry is late by up to a tenth of the age, and at most by this, so that one mark covers many entries. */
+const MAX_SLACK_MS = 60_000;
+
+export class Compaction {
+  readonly index: HistoryIndex;
+  private readonly bucket: Bucket;
+  private readonly clock: Clock;
+  private readonly limits: KernelLimits;
+  private readonly stopping = new AbortController();
+  private readonly recent: Write[] = [];
+  private recentBytes = 0;
+  private quota = { bytes: Number.POSITIVE_INFINITY, atMs: Number.NEGATIVE_INFINITY };
+
+  constructor(bucket: Bucket, clock: Clock, limits: KernelLimits, secretsOnly: boolean) {
+    this.bucket = bucket;
+    this.clock = clock;
+    this.limits = limits;
+    this.index = new HistoryIndex(secretsOnly);
+  }
+
+  stop(): void {
+    this.stopping.abort();
+  }
+
+  /** Returns true if writes fill the quota so fast that the next pass should start now. */
+  observe(write: Write): boolean {
+    if (this.recent.length < MAX_RECENT) this.recent.push(write);
+    this.recentBytes += write.sizeBytes ?? 0;
+    return this.recentBytes > this.quota.bytes / 4;
+  }
+
+  /** Indexes the log up to `revision` and removes one batch of each sort. Resolves to true if more may be due. */
+  async pass(revision: number, retention: Retention | undefined): Promise<boolean> {
+    const { index, limits } = this;
+    this.recentBytes = 0;
+    for (const write of this.recent.splice(0)) if (write.revision === index.revision + 1) index.add(write);
+    if (index.revision < revision) await this.scan();
+    const urgent = this.olderThan(index.urgent, limits.secretHistoryMs);
+    await this.remove(urgent);
+    index.urgent.splice(0, urgent.length);
+    const removed = retention ? (await this.removeValues(retention)) + (await this.removeTombstones()) : 0;
+    return urgent.length + removed > 0;
+  }
+
+  private async scan(): Promise<void> {
+    const { bucket, clock, index } = this;
+    const fromRevision = Math.max(index.revision + 1, (await bucket.usage()).firstRevision);
+    const filter = index.secretsOnly ? 'secrets.>' : undefined;
+    for await (const event of bucket.watch({ fromRevision, filter, signal: this.stopping.signal })) {
+      if (event.type === 'current') {
+        index.revision = Math.max(index.revision, event.revision);
+        return;
+      }
+      const { key, revision, operation, value, createdAt } = event.entry;
+      const atMs = clock.monotonic() - Math.max(0, clock.now() - createdAt);
+      index.add({ key, revision, atMs, sizeBytes: operation === 'put' ? value.length : undefined });
+    }
+  }
+
+  private async removeValues(retention: Retention): Promise<number> {
+    const { maxAgeMs = Number.POSITIVE_INFINITY, maxBytes = DEFAULT_RETENTION.maxBytes } = retention;
+    const { bucket, clock, index } = this;
+    const quotaBytes = await this.quotaBytes();
+    const budget = Math.min(maxBytes, quotaBytes);
+    const isOver = index.historyBytes > budget;
+    if (!isOver && !this.isOverdue(index.history, maxAgeMs)) return 0;
+    const batch = index.expired(clock.monotonic() - maxAgeMs, isOver ? budget * 0.75 : budget, BATCH_ENTRIES);
+    const values = batch.filter(({ by, revision }) => by !== revision);
+    const mark = { compactedRevision: batch.at(-1)!.by };
+    try {
+      await advanceMark(bucket, mark);
+    } catch (error) {
+      if (index.historyBytes <= quotaBytes) throw error;
+      // A full account refuses the mark too. Views stay correct, because no tombstone is removed here.
+      await this.remove(values);
+      await advanceMark(bucket, mark);
+    }
+    await this.remove(values);
+    index.compacted(batch.length, clock.monotonic());
+    return batch.length;
+  }
+
+  private async removeTombstones(): Promise<number> {
+    const { tombstones } = this.index;
+    if (!this.isOverdue(tombstones, this.limits.tombstoneGraceMs)) return 0;
+    const batch = this.olderThan(tombstones, this.limits.tombstoneGraceMs);
+    await advanceMark(this.bucket, { tombstoneRevision: batch.at(-1)!.revision });
+    await this.remove(batch);
+    return tombstones.splice(0, batch.length).length;
+  }
+
+  private async quotaBytes(): Promise<number> {
+    const atMs = this.clock.monotonic();
+    if (atMs - this.quota.atMs >= QUOTA_CHECK_MS) {
+      const { freeBytes = Number.POSITIVE_INFINITY } = await this.bucket.usage();
+      this.quota = { bytes: (freeBytes + this.index.historyBytes) * QUOTA_SHARE, atMs };
+    }
+    return this.quota.bytes;
+  }
+
+  private isOverdue([oldest]: readonly Obsolete[], ageMs: number): boolean {
+    const slackMs = Math.min(ageMs / 10, MAX_SLACK_MS);
+    return oldest !== undefined && this.clock.monotonic() - oldest.sinceMs > ageMs + slackMs;
+  }
+
+  private olderThan(queue: readonly Obsolete[], ageMs: number): Obsolete[] {
+    const untilMs = this.clock.monotonic() - ageMs;
+    const end = queue.findIndex(({ sinceMs }, at) => sinceMs > untilMs || at === BATCH_ENTRIES);
+    return queue.slice(0, end < 0 ? undefined : end);
+  }
+
+  private async remove(batch: readonly Obsolete[]): Promise<void> {
+    const pending = new Map(batch.map(({ key, revision }) => [key, revision])).entries();
+    const work = async () => {
+      for (const [key, revision] of pending) {
+        this.stopping.signal.throwIfAborted();
+        await this.bucket.trim(key, revision, { erase: isSecret(key) });
+      }
+    };
+    const results = await Promise.allSettled(Array.from({ length: PARALLEL_KEYS }, work));
+    for (const result of results) if (result.status === 'rejected') throw result.reason;
+  }
+}

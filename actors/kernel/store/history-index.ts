@@ -1,0 +1,88 @@
+// The compactor's index of removable entries, in the order in which they became obsolete. It holds no values.
+import { MARK_KEY } from './compaction-mark.ts';
+
+export interface Write {
+  readonly key: string;
+  readonly revision: number;
+  /** Undefined for a tombstone. */
+  readonly sizeBytes: number | undefined;
+  /** Monotonic time. */
+  readonly atMs: number;
+}
+
+export interface Obsolete {
+  readonly key: string;
+  readonly revision: number;
+  readonly sizeBytes: number;
+  /** The revision that made it obsolete. A tombstone has its own. */
+  readonly by: number;
+  readonly sinceMs: number;
+}
+
+/** Approximate size of the subject prefix, headers and framing that NATS stores with an entry. */
+const OVERHEAD_BYTES = 120;
+
+export function isSecret(key: string): boolean {
+  return key.startsWith('secrets.');
+}
+
+export class HistoryIndex {
+  /** Every write up to this revision is indexed. */
+  revision = 0;
+  /** Entries that wait for the retention policy. */
+  readonly history: Obsolete[] = [];
+  historyBytes = 0;
+  /** Old Secret values and old marks, which the policy does not cover. */
+  readonly urgent: Obsolete[] = [];
+  /** Tombstones whose values are removed, with the time of that removal. */
+  readonly tombstones: Obsolete[] = [];
+  readonly secretsOnly: boolean;
+  private readonly current = new Map<string, Pick<Obsolete, 'revision' | 'sizeBytes'>>();
+
+  constructor(secretsOnly: boolean) {
+    this.secretsOnly = secretsOnly;
+  }
+
+  add(write: Write): void {
+    const { key, revision, atMs } = write;
+    if (revision <= this.revision) return;
+    this.revision = revision;
+    if (this.secretsOnly && !isSecret(key)) return;
+    const sizeBytes = (write.sizeBytes ?? 0) + key.length + OVERHEAD_BYTES;
+    const before = this.current.get(key);
+    const cause = { key, by: revision, sinceMs: atMs };
+    if (before && (isSecret(key) || key === MARK_KEY)) this.urgent.push({ ...cause, ...before });
+    else if (before) this.retain({ ...cause, ...before });
+    if (write.sizeBytes !== undefined) {
+      this.current.set(key, { revision, sizeBytes });
+      return;
+    }
+    this.current.delete(key);
+    if (!this.secretsOnly) this.retain({ ...cause, revision, sizeBytes });
+  }
+
+  /** The oldest history: all that was obsolete at `untilMs`, and more until at most `keepBytes` remain. */
+  expired(untilMs: number, keepBytes: number, maxCount: number): Obsolete[] {
+    const batch: Obsolete[] = [];
+    let remaining = this.historyBytes;
+    for (const entry of this.history) {
+      if (batch.length === maxCount || (entry.sinceMs > untilMs && remaining <= keepBytes)) break;
+      batch.push(entry);
+      remaining -= entry.sizeBytes;
+    }
+    return batch;
+  }
+
+  /** Drops the oldest `count` entries of the history and starts the grace period of the tombstones among them. */
+  compacted(count: number, nowMs: number): void {
+    for (const entry of this.history.splice(0, count)) {
+      this.historyBytes -= entry.sizeBytes;
+      if (entry.by === entry.revision) this.tombstones.push({ ...entry, sinceMs: nowMs });
+    }
+  }
+
+  private retain(entry: Obsolete): void {
+    this.history.push(entry);
+    this.historyBytes += entry.sizeBytes;
+  }
+}
