@@ -11,6 +11,7 @@ export {
   type EffectScope,
   type PerformEffect,
 } from './actors/kernel/definition.ts';
+export type { Retention } from './actors/kernel/store/retention.ts';
 export { type Agent, type AgentOptions, startAgent } from './actors/node/agent/agent.ts';
 export { Cluster, type ClusterOptions, type NatsTarget, startCluster } from './lab/cluster.ts';
 export { type SimulatedNodeOptions, startSimulatedNode } from './lab/sim/node.ts';

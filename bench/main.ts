@@ -14,6 +14,7 @@ import { podNetwork } from './pod-network.ts';
 import { createAcked, podRunningLatency, podsRunningRate } from './pods.ts';
 import { realPodOverhead, realPodsStart } from './real.ts';
 import { serviceRequests, serviceRules } from './service-rules.ts';
+import { soak } from './soak.ts';
 import { volumeWrites } from './volume-writes.ts';
 import { volumesRunning } from './volumes.ts';
 
@@ -40,6 +41,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'service-requests': serviceRequests,
   'join-time': joinTime,
   'host-memory-10k': hostMemory,
+  soak,
   'failover-host': failoverHost,
   'failover-leader': failoverLeader,
 };

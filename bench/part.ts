@@ -1,4 +1,7 @@
-// One process of a bench's cluster: `host NAME`, `nodes COUNT` or `real-node PLACE`. Told to end by SIGTERM.
+// One process of a bench's cluster: `host NAME`, `soak-host NAME`, `nodes COUNT` or `real-node PLACE`.
+// SIGTERM terminates it.
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { startHost } from '../actors/host.ts';
 import { KERNEL_LIMITS } from '../actors/kernel/limits.ts';
 import { startRealNode } from '../actors/node/agent/real.ts';
@@ -14,6 +17,15 @@ process.once('disconnect', () => process.exit(1));
 if (part === 'host') {
   const world = await connectTo(target, word);
   await startHost({ world, cluster: CLUSTER, name: word });
+} else if (part === 'soak-host') {
+  const world = await connectTo(target, word);
+  const limits = { tombstoneGraceMs: 5_000, eventTtlMs: 30_000 };
+  await startHost({ world, cluster: CLUSTER, name: word, limits, historyRetention: { maxAgeMs: 30_000 } });
+  setFlagsFromString('--expose-gc');
+  process.on('message', () => {
+    runInNewContext('gc')();
+    process.send?.(process.memoryUsage().heapUsed);
+  });
 } else if (part === 'nodes') {
   const world = await connectTo(target, 'nodes');
   const nodes = [];

@@ -106,12 +106,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.incarnation = random.uuid();
     const newId = () => this.nextId();
     this.router = new Router({ bus, clock, subjects: this.subjects, limits, newId });
-    this.view = new View({
-      bucket: new CompactedLog(buckets.objects),
-      clock,
-      trace,
-      ...backlogLimits(limits),
-    });
+    this.view = new View({ bucket: new CompactedLog(this.bucket), clock, trace, ...backlogLimits(limits) });
     this.notes = new Notes({
       bucket: buckets.events,
       clock,

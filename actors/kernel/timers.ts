@@ -23,6 +23,7 @@ const FIRST_RETRY_MS = 500;
 const MOST_RETRY_MS = 30_000;
 /** No alarm is set further ahead than this, since long timers drift and overflow. */
 const LONGEST_MS = 3_600_000;
+const MIN_PRUNE_SIZE = 1_024;
 
 export class Timers {
   private readonly clock: Clock;
@@ -30,6 +31,7 @@ export class Timers {
   private readonly heap = new Heap<Due>((left, right) => left.at < right.at);
   private readonly known = new Map<string, Known>();
   private readonly failures = new Map<string, number>();
+  private pruneAtSize = MIN_PRUNE_SIZE;
   private alarm: { at: number; timer: Timer } | undefined;
   /** What the time of day was when the clock began to measure. */
   private beganAt: number;
@@ -68,7 +70,19 @@ export class Timers {
       if (before?.deadlines.get(id) !== at) this.heap.push({ at, key, id });
     }
     this.heed(key, known);
+    if (this.heap.size >= this.pruneAtSize) this.prune();
     this.setAlarm();
+  }
+
+  /** Drops cancelled deadlines, which would otherwise stay in the heap until their time, perhaps months ahead. */
+  private prune(): void {
+    const live: Due[] = [];
+    for (let due = this.heap.pop(); due; due = this.heap.pop()) {
+      const isRetried = this.failures.has(due.key);
+      if (isRetried || this.known.get(due.key)?.deadlines.get(due.id) === due.at) live.push(due);
+    }
+    for (const due of live) this.heap.push(due);
+    this.pruneAtSize = Math.max(MIN_PRUNE_SIZE, 2 * live.length);
   }
 
   forget(key: string): void {

@@ -1,5 +1,6 @@
 // `troupe host`: one process that runs actors, in the foreground. `troupe up` starts one; more may join, on any
 // machine.
+
 import type { Command } from 'commander';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -11,10 +12,11 @@ import { runHost } from '../up/host-process.ts';
 import { declareLiveness, type LivenessFlags, livenessOf } from '../up/liveness-flags.ts';
 import { placeOf, readPlan } from '../up/place.ts';
 import { declareReplicas, replicasOf } from '../up/replicas.ts';
+import { declareRetention, type RetentionFlags, retentionOf } from '../up/retention-flags.ts';
 import { declareServices, loadBalancerPoolOf, type ServiceFlags, servicesOf } from '../up/service-flags.ts';
 import { machineName } from '../up/start.ts';
 
-interface HostFlags extends LivenessFlags, ServiceFlags, JoinFlags, ApiFlags {
+interface HostFlags extends LivenessFlags, RetentionFlags, ServiceFlags, JoinFlags, ApiFlags {
   readonly name?: string;
   readonly directory?: string;
   readonly replicas?: string;
@@ -22,7 +24,7 @@ interface HostFlags extends LivenessFlags, ServiceFlags, JoinFlags, ApiFlags {
 
 export const command: CommandDefinition<HostFlags> = {
   declare: (on: Command) =>
-    declareJoin(declareApi(declareServices(declareLiveness(declareReplicas(on)))), 'host')
+    declareJoin(declareApi(declareServices(declareLiveness(declareReplicas(declareRetention(on))))), 'host')
       .option('--name <name>', 'unique among the hosts of the cluster (default: the name of this machine)')
       .addOption(on.createOption('--directory <path>').hideHelp()),
   run: async (session, [action], flags) => {
@@ -44,7 +46,8 @@ export const command: CommandDefinition<HostFlags> = {
     const own = directory ?? stateDirectory(cluster, io.env);
     await joinFirst({ flags, role: 'host', name, directory: own, contextFile, io, clock, trace });
     const ports = { clock, trace, signal };
-    const given = { replicas, liveness, services, loadBalancerPool, apiListen };
+    const historyRetention = retentionOf(flags, 'host') ?? plan?.historyRetention;
+    const given = { historyRetention, replicas, liveness, services, loadBalancerPool, apiListen };
     await runHost({ name, contextFile, directory, syncAlways, ...given, ...ports });
     return 0;
   },

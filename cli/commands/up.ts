@@ -1,5 +1,6 @@
 // `troupe up`: a cluster on this machine. In the foreground it shows what happens and takes everything down on
 // Ctrl-C but for the data; with --detach it leaves the cluster running.
+
 import { createReadStream, existsSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
@@ -28,6 +29,7 @@ import { type Plan, placeOf, readPlan } from '../up/place.ts';
 import { Progress } from '../up/progress.ts';
 import { declareProxy, type ProxyFlags, proxyOf } from '../up/proxy-flags.ts';
 import { declareReplicas, replicasOf } from '../up/replicas.ts';
+import { declareRetention, type RetentionFlags, retentionOf } from '../up/retention-flags.ts';
 import { isAlive } from '../up/roles.ts';
 import { commandName, contextWords, nextLines, nodeLine, sayWarnings } from '../up/say.ts';
 import { declareServices, loadBalancerPoolOf, type ServiceFlags, servicesOf } from '../up/service-flags.ts';
@@ -37,7 +39,14 @@ import { declareStore, type StoreFlags } from '../up/store-flags.ts';
 import { runSupervisor } from '../up/supervisor.ts';
 import { takeDown } from '../up/take-down.ts';
 
-interface UpFlags extends StoreFlags, NodeLimitFlags, LivenessFlags, ProxyFlags, ServiceFlags, ApiFlags {
+interface UpFlags
+  extends StoreFlags,
+    RetentionFlags,
+    NodeLimitFlags,
+    LivenessFlags,
+    ProxyFlags,
+    ServiceFlags,
+    ApiFlags {
   readonly detach?: boolean;
   readonly directory?: string;
   readonly node?: string;
@@ -57,7 +66,9 @@ const LOOK_MS = 300;
 export const command: CommandDefinition<UpFlags> = {
   declare: (on: Command) =>
     declareApi(
-      declareServices(declareProxy(declareLiveness(declareReplicas(declareNodeLimits(declareStore(on)))))),
+      declareServices(
+        declareProxy(declareLiveness(declareReplicas(declareNodeLimits(declareStore(declareRetention(on)))))),
+      ),
     )
       .option('-d, --detach', 'leave the cluster running in the background')
       .option('--directory <path>', 'where everything is kept (default: /var/lib/troupe/<cluster>)')
@@ -157,6 +168,7 @@ async function started(session: Session, given: Started): Promise<Up> {
   const reserved = reservedFrom(flags, 'up');
   const proxy = proxyOf(flags, 'up');
   if (runtime === 'containerd') await checkProxy(proxy);
+  const historyRetention = retentionOf(flags, 'up');
   const liveness = livenessOf(flags, 'up');
   const services = servicesOf(flags, 'up');
   const loadBalancerPool = loadBalancerPoolOf(flags, 'up');
@@ -182,6 +194,7 @@ async function started(session: Session, given: Started): Promise<Up> {
     reserved,
     proxy,
     liveness,
+    historyRetention,
     services,
     loadBalancerPool,
   };

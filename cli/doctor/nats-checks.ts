@@ -14,6 +14,7 @@ import { connectFrom } from '../up/connect.ts';
 import { placeOf, readPlan } from '../up/place.ts';
 import { type Check, missing, ok, type Probe, warning } from './check.ts';
 import { durabilityCure } from './durability-cure.ts';
+import { retentionChecks } from './retention-checks.ts';
 
 const CONNECT_MS = 2_000;
 const LOOK_AGAIN_MS = 500;
@@ -92,7 +93,11 @@ async function serverChecks(contextFile: string, input: NatsInput): Promise<Chec
 async function storeChecks(world: World, cluster: string): Promise<Check[]> {
   try {
     const durability = await world.store.durability(Object.values(bucketsOf(cluster)));
-    return [...durabilityChecks(durability), await consumerCheck(world, cluster)];
+    const { objects } = bucketsOf(cluster);
+    // Opening a missing bucket would create it.
+    const exists = durability.buckets.some(({ name }) => name === objects);
+    const retention = exists ? await retentionChecks(await world.store.bucket(objects), cluster) : [];
+    return [...durabilityChecks(durability), ...retention, await consumerCheck(world, cluster)];
   } catch (error) {
     if (!hasCode(error, 'FORBIDDEN')) throw error;
     return [ok('durability', UNTOLD)];

@@ -1,6 +1,8 @@
 // `troupe host`: one process that runs actors, in the foreground, until it is asked to end. What it has to say
 // goes to standard error, one JSON object a line.
+
 import { startHost } from '../../actors/host.ts';
+import type { Retention } from '../../actors/kernel/store/retention.ts';
 import type { LivenessLimits } from '../../actors/node/liveness.ts';
 import type { ServiceRanges } from '../../actors/service/settled.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
@@ -24,6 +26,7 @@ export interface HostProcessOptions {
   readonly replicas?: number;
   /** When it takes a node for lost; default: as Kubernetes. */
   readonly liveness?: Partial<LivenessLimits>;
+  readonly historyRetention?: Retention;
   /** What Services are given from; default: what the cluster has. */
   readonly services?: Partial<ServiceRanges>;
   readonly loadBalancerPool?: string;
@@ -38,11 +41,11 @@ export interface HostProcessOptions {
 /** Serves until `signal` is aborted. Errors: those of connecting and starting; `SETUP` when another has its name. */
 export async function runHost(options: HostProcessOptions): Promise<void> {
   const { name, contextFile, clock, trace, signal } = options;
-  const { replicas, liveness, services, loadBalancerPool } = options;
+  const { replicas, liveness, historyRetention, services, loadBalancerPool } = options;
   const natsDirectory = options.directory === undefined ? undefined : placeOf(options.directory).nats;
   const own = { asksServers: true, natsDirectory };
   const { world, nats, context } = await connectFrom({ ...options, ...own, name: `host ${name}` });
-  const given = { replicas, liveness, services, loadBalancerPool };
+  const given = { replicas, liveness, historyRetention, services, loadBalancerPool };
   const ending = new AbortController();
   try {
     const host = await startHost({ world, cluster: context.cluster, name, ...given });

@@ -1,7 +1,9 @@
 // The parts a supervisor keeps alive, each behind the same three words: is it alive, start it, wait for its
 // end. A part that already runs, left by a supervisor that was killed, is taken over rather than started twice.
+
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, renameSync, statSync } from 'node:fs';
+import { MAX_LOG_BYTES } from '../../daemon/log-rotation.ts';
 import type { PrivateStore } from '../../daemon/store/maintenance.ts';
 import { ensurePrepared } from '../../daemon/store/private-store.ts';
 import { CheckpointRecorder } from '../../daemon/store/recorder.ts';
@@ -12,7 +14,6 @@ import type { Place, Plan } from './place.ts';
 import { isAlive, type Role, roleArguments, roleProcesses } from './roles.ts';
 import { StoreWatch } from './store-watch.ts';
 
-const LARGEST_LOG_BYTES = 16 * 1024 * 1024;
 const LOOK_MS = 200;
 /** How often it is looked whether the server's certificate ends soon. */
 const RENEW_MS = 86_400_000;
@@ -169,7 +170,7 @@ export class ServerPart implements Part {
 /** Opens for appending; a log that has grown large is put aside first. */
 function openLog(path: string): number {
   try {
-    if (statSync(path).size > LARGEST_LOG_BYTES) renameSync(path, `${path}.1`);
+    if (statSync(path).size > MAX_LOG_BYTES) renameSync(path, `${path}.1`);
   } catch {
     // There is none yet.
   }

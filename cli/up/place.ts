@@ -1,8 +1,10 @@
 // What one cluster keeps on this machine: a directory, the files in it, and the plan by which `up` started it,
 // from which `down` knows what to take away even when every process is gone. Reads and writes these files;
 // starts and ends nothing.
+
 import { chmodSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import type { Retention } from '../../actors/kernel/store/retention.ts';
 import type { ImageThresholds } from '../../actors/node/agent/images/thresholds.ts';
 import { bridgeName } from '../../actors/node/agent/network/cni.ts';
 import type { ProxyChoice } from '../../actors/node/agent/network/packet-rules.ts';
@@ -81,6 +83,7 @@ export interface Plan {
   readonly proxy?: ProxyChoice;
   /** When its hosts take a node for lost. */
   readonly liveness?: Partial<LivenessLimits>;
+  readonly historyRetention?: Retention;
   /** What its Services are given from. */
   readonly services?: Partial<ServiceRanges>;
   readonly loadBalancerPool?: string;

@@ -47,6 +47,7 @@ export interface UpOptions {
   readonly reserved?: Plan['reserved'];
   readonly proxy?: Plan['proxy'];
   readonly liveness?: Plan['liveness'];
+  readonly historyRetention?: Plan['historyRetention'];
   readonly services?: Plan['services'];
   readonly loadBalancerPool?: string;
   readonly store?: StoreFlags;
@@ -138,6 +139,7 @@ export function planOf(options: PlanOptions, former: Plan | undefined): Plan {
     reserved: options.reserved,
     proxy: options.proxy,
     liveness: options.liveness,
+    historyRetention: options.historyRetention,
     services: options.services,
     loadBalancerPool: options.loadBalancerPool,
     ...namesOf(options.directory),

@@ -1,6 +1,8 @@
 // Keeps the processes of a cluster alive: what dies is started again, after a delay that grows while it keeps
 // dying, and each death is told. It decides nothing about actors or pods, and can itself be killed at any
 // moment: the next supervisor takes over what still runs.
+import { join } from 'node:path';
+import { keepLogsBounded } from '../../daemon/log-rotation.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { prepareTrust, serverPaths } from '../../messaging/server/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -45,6 +47,8 @@ export async function supervise(options: SupervisorOptions): Promise<void> {
     keepers.push(keep(part, options, true));
   }
   for (const part of roleParts(options)) keepers.push(keep(part, options, false));
+  const files = [...['up', 'host', 'node'].map(place.log), join(place.node, 'containerd', 'containerd.log')];
+  keepers.push(keepLogsBounded({ files, natsLog: serverPaths(place.nats).log }, options));
   await Promise.all(keepers);
 }
 

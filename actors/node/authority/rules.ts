@@ -161,7 +161,7 @@ async function checkReferred(node: string, asked: Asked, isReferred: () => Promi
   if (name === '') throw cannot(node, verb, asked, 'No Object name found');
   // An old revision may belong to another object of this name, or hold a value that was rotated out.
   if (Number(asked.options.resourceVersion ?? 0) !== 0)
-    throw cannot(node, verb, asked, 'can only read the current version of this resource');
+    throw cannot(node, verb, asked, 'can only read the current version');
   if (!(await isReferred())) throw cannot(node, verb, asked, unrelated(node));
 }
 

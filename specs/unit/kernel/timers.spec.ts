@@ -65,3 +65,15 @@ test('nothing fires after the end, and no alarm stays armed', async () => {
   expect(fired).toEqual([]);
   expect(clock.armed).toBe(0);
 });
+
+test('cancelled deadlines do not accumulate', async () => {
+  const { clock, fired, timers } = fixture();
+  timers.set('kept', { due: 100 }, 1);
+  for (let index = 0; index < 10_000; index += 1) {
+    timers.set(`k${index}`, { due: 1e12 }, 1);
+    timers.forget(`k${index}`);
+  }
+  expect((timers as any).heap.size).toBeLessThan(1_024);
+  await clock.advance(200);
+  expect(fired).toEqual(['kept/due@100']);
+});

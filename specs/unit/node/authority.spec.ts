@@ -123,6 +123,12 @@ test.each([
     {},
     `secrets is forbidden: ${user} list resource "secrets" ${here}: can only read individual resources of this type`,
   ],
+  [
+    'get',
+    secret('mine'),
+    { resourceVersion: '1' },
+    `secrets "mine" is forbidden: ${user} get resource "secrets" ${here}: can only read the current version`,
+  ],
   ['delete', secret('mine'), {}, `secrets "mine" is forbidden: ${user} delete resource "secrets" ${here}`],
   ['get', pod('theirs'), {}, `pods "theirs" is forbidden: ${user} get resource "pods" ${here}: ${related}`],
   [

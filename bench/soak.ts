@@ -1,0 +1,82 @@
+// Pod churn at the usual size and at ten times it: what the store, nats-server and the host hold once the history has
+// expired, and how long a restart takes. Each baseline is the same figure before the churn.
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { clientOf } from '../messaging/client/index.ts';
+import type { World } from '../messaging/ports.ts';
+import { bucketsOf } from '../messaging/subjects.ts';
+import type { Figure } from './figures.ts';
+import { createPods } from './load.ts';
+import { residentMebibytes } from './process-usage.ts';
+import { answerOf, CLUSTER, end, openStage } from './worlds.ts';
+
+const USUAL_PODS = 2_000;
+const WAVE_PODS = 200;
+const COMPACTED_WITHIN_MS = 600_000;
+const MIB = 2 ** 20;
+
+/** `SOAK_PODS` selects a single size. */
+export async function soak(): Promise<Figure[]> {
+  const pods = Number(process.env.SOAK_PODS);
+  return pods > 0 ? soakOf(pods) : [...(await soakOf(USUAL_PODS)), ...(await soakOf(10 * USUAL_PODS))];
+}
+
+async function soakOf(pods: number): Promise<Figure[]> {
+  await using stage = await openStage();
+  let host = await stage.spawn('soak-host', 'h1');
+  const restart = async () => {
+    await end(host);
+    const since = performance.now();
+    await stage.server.restart();
+    host = await stage.spawn('soak-host', 'h1');
+    return performance.now() - since;
+  };
+  const emptyRestartMs = await restart();
+  await stage.spawn('nodes', '10');
+  const world = await stage.connect('soak');
+  const bucket = await world.store.bucket(bucketsOf(CLUSTER).objects);
+  const measure = async (): Promise<Figure[]> => {
+    const { keys, sizeBytes } = await bucket.usage();
+    host.send('heap');
+    return [
+      { name: 'host-heap', unit: 'MiB', value: Number(await answerOf(host, 'host')) / MIB },
+      { name: 'subjects', unit: 'subjects', value: keys },
+      { name: 'stream', unit: 'MiB', value: sizeBytes / MIB },
+      { name: 'disk', unit: 'MiB', value: diskBytes(stage.directory) / MIB },
+      { name: 'nats-memory', unit: 'MiB', value: residentMebibytes(stage.server.pid) },
+    ];
+  };
+  const before = await measure();
+  const startKeys = (await bucket.usage()).keys;
+  let peakBytes = 0;
+  for (let done = 0; done < pods; done += WAVE_PODS) {
+    await churn(world, `p${done}-`);
+    peakBytes = Math.max(peakBytes, diskBytes(stage.directory));
+  }
+  const churnedAt = performance.now();
+  // One more key than at the start: the compaction mark.
+  while ((await bucket.usage()).keys > startKeys + 1) {
+    if (performance.now() - churnedAt > COMPACTED_WITHIN_MS) throw new Error('the history was not compacted');
+    await world.clock.sleep(1_000);
+  }
+  const figures: Figure[] = [
+    { name: 'compacted-after', unit: 's', value: (performance.now() - churnedAt) / 1_000 },
+    { name: 'disk-peak', unit: 'MiB', value: peakBytes / MIB },
+    ...(await measure()).map((figure, index) => ({ ...figure, baseline: before[index]!.value })),
+    { name: 'restart', unit: 'ms', value: await restart(), baseline: emptyRestartMs },
+  ];
+  return figures.map((figure) => ({ ...figure, name: `soak-${pods}-${figure.name}` }));
+}
+
+async function churn(world: World, prefix: string): Promise<void> {
+  await createPods(world, { count: WAVE_PODS, prefix, inFlight: 32 });
+  const client = clientOf({ ...world, cluster: CLUSTER });
+  await Promise.all(Array.from({ length: WAVE_PODS }, (_, index) => client.delete('pods', prefix + index)));
+  await client.close();
+}
+
+function diskBytes(directory: string): number {
+  return readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .map((name) => statSync(join(directory, name), { throwIfNoEntry: false })?.size ?? 0)
+    .reduce((sum, size) => sum + size, 0);
+}

@@ -1,0 +1,42 @@
+// Checks that the object store's history is bounded and that old Secret values can be erased.
+import { readKept } from '../../actors/kernel/kept.ts';
+import { readMark } from '../../actors/kernel/store/compaction-mark.ts';
+import {
+  clusterId,
+  DEFAULT_RETENTION,
+  type Retention,
+  retentionIn,
+} from '../../actors/kernel/store/retention.ts';
+import type { Bucket } from '../../messaging/ports.ts';
+import { type Check, ok, warning } from './check.ts';
+
+export async function retentionChecks(bucket: Bucket, cluster: string): Promise<Check[]> {
+  const retention = retentionIn((await readKept(bucket, clusterId(cluster)))?.record);
+  const { sizeBytes, entries, canErase } = await bucket.usage();
+  const { compactedRevision } = await readMark(bucket);
+  const size = `the store holds ${mebibytes(sizeBytes)} in ${entries} entries`;
+  const compacted = compactedRevision > 0 ? `, compacted up to revision ${compactedRevision}` : '';
+  const history = retention
+    ? ok('history', `${policyText(retention)}; ${size}${compacted}`)
+    : warning(
+        'history',
+        `deleted objects are kept for ever; ${size}`,
+        'troupe stop; troupe up --history-retention 1h',
+      );
+  if (canErase) return [history];
+  const found = `bucket ${bucket.name} has deny_delete set, so removed Secret values are not overwritten on disk`;
+  return [history, warning('secrets', found, 'troupe backup, then troupe restore into a new store')];
+}
+
+function policyText({ maxAgeMs, maxBytes = DEFAULT_RETENTION.maxBytes }: Retention): string {
+  return `kept ${maxAgeMs === undefined ? '' : `for ${durationText(maxAgeMs)}, `}up to ${mebibytes(maxBytes)}`;
+}
+
+function durationText(ms: number): string {
+  if (ms % 3_600_000 === 0) return `${ms / 3_600_000}h`;
+  return ms % 60_000 === 0 ? `${ms / 60_000}m` : `${ms / 1_000}s`;
+}
+
+function mebibytes(bytes: number): string {
+  return `${Number((bytes / 2 ** 20).toFixed(1))} MiB`;
+}

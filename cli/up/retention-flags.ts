@@ -1,0 +1,31 @@
+// The flags that limit the history of the object store.
+import type { Command } from 'commander';
+import { checkedRetention, MIN_RETENTION, type Retention } from '../../actors/kernel/store/retention.ts';
+import { bytesOf, parseQuantity } from '../../schemas/quantity.ts';
+import { UsageError } from '../errors.ts';
+import { parseDuration } from '../print/time.ts';
+
+export interface RetentionFlags {
+  readonly historyRetention?: string;
+  readonly historyMaxBytes?: string;
+}
+
+export function declareRetention(on: Command): Command {
+  return on
+    .option('--history-retention <duration>', 'how long old versions of objects are kept (new clusters: 1h)')
+    .option('--history-max-bytes <quantity>', 'total size of old versions to keep (default: 256Mi)');
+}
+
+/** Undefined if neither flag is given. Errors: a UsageError. */
+export function retentionOf(flags: RetentionFlags, command: string): Retention | undefined {
+  const { historyRetention: age, historyMaxBytes: size } = flags;
+  const invalid = (flag: string, value: string, expected: string) =>
+    new UsageError(`invalid argument "${value}" for "${flag}" flag: must be ${expected}`, command);
+  const maxAgeMs = age === undefined ? undefined : parseDuration(age);
+  if (age !== undefined && (maxAgeMs ?? 0) < MIN_RETENTION.maxAgeMs)
+    throw invalid('--history-retention', age, 'a duration of at least 30s, such as 10m or 168h');
+  const maxBytes = size !== undefined && parseQuantity(size).ok ? bytesOf(size) : undefined;
+  if (size !== undefined && (maxBytes ?? 0) < MIN_RETENTION.maxBytes)
+    throw invalid('--history-max-bytes', size, 'a quantity of at least 1Mi');
+  return checkedRetention({ maxAgeMs, maxBytes });
+}
