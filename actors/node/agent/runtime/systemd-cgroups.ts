@@ -8,6 +8,7 @@ import { cgroupFolders } from './cgroups.ts';
 import { PERIOD_MICROS, podCgroups, weightOf } from './pod-cgroups.ts';
 import type { Runtime } from './port.ts';
 import { type ProgramResult, runProgram } from './programs.ts';
+import type { SandboxConfig } from './shapes.ts';
 
 const MANAGER = ['org.freedesktop.systemd1', '/org/freedesktop/systemd1', 'org.freedesktop.systemd1.Manager'];
 /** systemd's "infinity". */
@@ -22,15 +23,16 @@ export function slicePath(group: string): string {
   return names.map((_, depth) => `/${names.slice(0, depth + 1).join('-')}.slice`).join('');
 }
 
-/** The same runtime, with each sandbox created in the slice of its cgroup parent. */
+/** The same runtime, with sandboxes and containers created in the slice of their pod. */
 export function inSlices(runtime: Runtime): Runtime {
+  const sliced = (sandbox: SandboxConfig): SandboxConfig => ({
+    ...sandbox,
+    cgroupParent: sandbox.cgroupParent && slicePath(sandbox.cgroupParent),
+  });
   return {
     ...runtime,
-    runPodSandbox: (config) =>
-      runtime.runPodSandbox({
-        ...config,
-        cgroupParent: config.cgroupParent && slicePath(config.cgroupParent),
-      }),
+    runPodSandbox: (sandbox) => runtime.runPodSandbox(sliced(sandbox)),
+    createContainer: (id, config, sandbox) => runtime.createContainer(id, config, sliced(sandbox)),
   };
 }
 
