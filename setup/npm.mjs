@@ -24,7 +24,8 @@ async function install(root) {
   // Under `npm run` this is the npm that is running; otherwise the one in PATH.
   const own = process.env.npm_execpath;
   const [program, before] = own?.endsWith('.js') ? [process.execPath, [own]] : ['npm', []];
-  const args = [...before, 'ci', '--include=dev', '--no-audit', '--no-fund'];
+  // Skips `prepare`: the caller compiles if it needs to, and reports compiler errors as such.
+  const args = [...before, 'ci', '--ignore-scripts', '--include=dev', '--no-audit', '--no-fund'];
   const { code, output } = await run(program, args, { cwd: root, quiet: true });
   if (code === 0) return done();
   done('failed');

@@ -144,7 +144,7 @@ export async function startRealCluster(options: RealClusterOptions): Promise<Rea
   };
 }
 
-async function startMirror(): Promise<{ url: string; stop(): Promise<void> }> {
+export async function startMirror(): Promise<{ url: string; stop(): Promise<void> }> {
   const directory = await mkdtemp('/tmp/troupe-mirror-');
   const registry = await startRegistry({ directory });
   await pushImage(registry.url, 'library/busybox', 'latest', await buildBusybox(directory));
