@@ -19,13 +19,24 @@ async function main(command, args) {
   passSignals();
   await ensureModules(root);
   if (command === 'test') return runNodeSuite(root, args);
-  await ensurePackages(here);
+  await (command === 'demo' ? tryDemoPackages() : ensurePackages(here));
   if (command === 'test:system') await ensurePackages(here, 'debian-specs.json');
   if (!(await ensureBuilt(root))) throw new SetupProblem('the sources do not compile, see above');
   if (command === 'test:system') return runSystemSuite(root, args);
   const program =
     command === 'demo' ? [join(root, 'dist/bin/main.js'), 'demo'] : [join(root, 'dist/bench/main.js')];
   return exitCodeOf(await runLast(process.execPath, [...program, ...args]));
+}
+
+/** The demo falls back to a simulated cluster, so packages that cannot be installed do not stop it. */
+async function tryDemoPackages() {
+  if (process.platform !== 'linux' || process.getuid() !== 0) return;
+  try {
+    await ensurePackages(here);
+  } catch (error) {
+    if (!(error instanceof SetupProblem)) throw error;
+    say(error.message);
+  }
 }
 
 const [command, ...args] = process.argv.slice(2);

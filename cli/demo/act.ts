@@ -4,7 +4,7 @@
 
 import { columnsOf } from '../../gateway/tables/columns.ts';
 import { type Client, clientOf, type Fact, kindNamed } from '../../messaging/client/index.ts';
-import type { Clock } from '../../messaging/ports.ts';
+import type { Bus, Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -20,8 +20,9 @@ const RUNNING_WITHIN_MS = 180_000;
 /** Facts still on their way when the pod runs. */
 const LAST_WORDS_MS = 150;
 
-export interface ActOptions {
-  readonly up: Up;
+export interface PlayOptions {
+  /** A simulated pod serves no page. */
+  readonly isSimulated?: boolean;
   readonly manifest: string;
   readonly clock: Clock;
   readonly progress: Progress;
@@ -29,7 +30,7 @@ export interface ActOptions {
   readonly signal: AbortSignal;
 }
 
-export async function act(options: ActOptions): Promise<void> {
+export async function act(options: PlayOptions & { readonly up: Up }): Promise<void> {
   const { up, clock, signal } = options;
   const { cluster } = up.plan;
   const connection = {
@@ -41,19 +42,24 @@ export async function act(options: ActOptions): Promise<void> {
   };
   const { world, nats } = await connectFrom({ ...connection, withinMs: 5_000 });
   try {
-    const heard = { bus: world.bus, clock, cluster, namespace: 'default', name: 'nginx-pod' };
-    const conversation = new Conversation(heard);
     await using client = clientOf({ ...world, cluster });
-    const facts = showFacts(client, options);
-    await world.bus.flush();
-    await play(client, conversation, options);
-    await facts.stop();
+    await play(client, world.bus, options);
   } finally {
     await nats.close();
   }
 }
 
-async function play(client: Client, conversation: Conversation, options: ActOptions): Promise<void> {
+/** Applies the manifest and prints the pod's facts, status and messages. */
+export async function play(client: Client, bus: Bus, options: PlayOptions): Promise<void> {
+  const pod = { namespace: 'default', name: 'nginx-pod' };
+  const conversation = new Conversation({ bus, clock: options.clock, cluster: client.cluster, ...pod });
+  const facts = showFacts(client, options);
+  await bus.flush();
+  await runPod(client, conversation, options);
+  await facts.stop();
+}
+
+async function runPod(client: Client, conversation: Conversation, options: PlayOptions): Promise<void> {
   const { clock, print, signal } = options;
   const begun = clock.monotonic();
   for (const { object, result } of await client.apply(options.manifest)) {
@@ -62,24 +68,27 @@ async function play(client: Client, conversation: Conversation, options: ActOpti
   const pod = await running(client, options);
   await clock.sleep(LAST_WORDS_MS, signal);
   conversation.close();
+  if (!options.isSimulated) await showPage(pod, begun, options);
+  print('');
+  const table = new Table({ columns: columnsOf(kindNamed('pods'), true) });
+  print(table.rows([await client.get('pods', 'nginx-pod')], clock.now()).trimEnd());
+  print('');
+  print(`Messages about the pod on ${options.isSimulated ? 'the in-memory bus' : 'NATS'}:`);
+  for (const line of conversationLines(conversation.lines)) print(line);
+  const hint = options.isSimulated ? '' : ` nats sub 'troupe.${client.cluster}.>' shows all.`;
+  print(`  and ${conversation.others} other messages, such as heartbeats.${hint}`);
+  print('');
+}
+
+async function showPage(pod: Pod, begun: number, { clock, print, signal }: PlayOptions): Promise<void> {
   const { podIP } = pod.status!;
   const page = await fetchPage(`http://${podIP}/`, clock, signal);
   if (page.status !== 200) throw new TroupeError('INTERNAL', `http://${podIP}/ answers ${page.status}`);
   const seconds = ((clock.monotonic() - begun) / 1_000).toFixed(1);
   print(`http://${podIP}/ answers 200, "${titleOf(page)}" from ${page.server}, ${seconds} s after apply`);
-  print('');
-  const table = new Table({ columns: columnsOf(kindNamed('pods'), true) });
-  print(table.rows([await client.get('pods', 'nginx-pod')], clock.now()).trimEnd());
-  print('');
-  print('What was said on NATS about the pod:');
-  for (const line of conversationLines(conversation.lines)) print(line);
-  print(
-    `  and ${conversation.others} other messages, such as heartbeats. nats sub 'troupe.${client.cluster}.>' shows all.`,
-  );
-  print('');
 }
 
-async function running(client: Client, { progress, signal }: ActOptions): Promise<Pod> {
+async function running(client: Client, { progress, signal }: PlayOptions): Promise<Pod> {
   const step = progress.step('waiting for pod nginx-pod to run');
   try {
     return await client
@@ -95,7 +104,7 @@ async function running(client: Client, { progress, signal }: ActOptions): Promis
 }
 
 /** One readable line a fact, in the order they come. */
-function showFacts(client: Client, { clock, print }: ActOptions): { stop(): Promise<void> } {
+function showFacts(client: Client, { clock, print }: PlayOptions): { stop(): Promise<void> } {
   const begun = clock.monotonic();
   const facts = client.facts('pods.default.nginx-pod');
   const show = async () => {

@@ -17,6 +17,7 @@ import { takeDown } from '../up/take-down.ts';
 import { act } from './act.ts';
 import { startMirror } from './images.ts';
 import { type Difference, differences, type MachineState, machineState } from './machine-state.ts';
+import { containerProblem, simulatedDemo } from './simulated.ts';
 
 /** A socket's path has at most 107 bytes, so a long temporary directory is of no use. */
 const LONGEST_TMP = 50;
@@ -37,12 +38,19 @@ export interface DemoOptions {
 /** Resolves to the exit code. Whatever happens on the way, everything is taken down, unless it is to be kept. */
 export async function demo(options: DemoOptions): Promise<number> {
   const { clock, print, keep } = options;
-  if (process.getuid?.() !== 0)
-    throw new TroupeError('SETUP', 'running containers needs root: sudo npm run demo');
   const begun = clock.monotonic();
   const manifest = readFileSync(ownFile('examples/nginx-pod.yaml'), 'utf8');
-  const directory = mkdtempSync(join(temporary(), 'troupe-demo-'));
   const probe = realProbe();
+  const problem = await containerProblem(probe, process.platform, process.getuid?.());
+  if (problem !== undefined) {
+    const cause = `containers cannot run here (${problem})`;
+    if (keep)
+      throw new TroupeError('SETUP', `--keep: ${cause}; use ${options.command} up --runtime simulated`);
+    print(`${cause}: using a simulated cluster in this process`);
+    await simulatedDemo({ ...options, manifest });
+    return 0;
+  }
+  const directory = mkdtempSync(join(temporary(), 'troupe-demo-'));
   const before = await machineState(probe, directory);
   let isKept = false;
   try {

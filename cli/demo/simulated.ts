@@ -1,0 +1,35 @@
+// The demo for machines that cannot run containers: the same manifest on an in-process cluster with a simulated node.
+import { startCluster } from '../../lab/cluster.ts';
+import type { Probe } from '../doctor/check.ts';
+import { machineChecks } from '../doctor/machine-checks.ts';
+import { type PlayOptions, play } from './act.ts';
+
+/** The checks of `troupe doctor` without which no container starts. */
+const REQUIRED_CHECKS = [
+  'root',
+  'cgroups',
+  'nats-server',
+  'containerd',
+  'runc',
+  'containernetworking-plugins',
+  'nftables',
+];
+
+/** Returns why this machine cannot run containers, or undefined if it can. */
+export async function containerProblem(
+  probe: Probe,
+  platform: string,
+  uid: number | undefined,
+): Promise<string | undefined> {
+  if (platform !== 'linux') return 'they need Linux';
+  if (uid !== 0) return 'they need root';
+  const checks = await machineChecks(probe, { nodeVersion: process.version, uid, directory: '/' });
+  const failed = checks.find(({ name, verdict }) => verdict === 'missing' && REQUIRED_CHECKS.includes(name));
+  return failed && `${failed.name}: ${failed.found.split(/[;\n]/)[0]}`;
+}
+
+export async function simulatedDemo(options: PlayOptions): Promise<void> {
+  await using cluster = await startCluster({ cluster: 'demo' });
+  options.print('applying examples/nginx-pod.yaml');
+  await play(cluster, cluster.hosts[0]!.kernel.world.bus, { ...options, isSimulated: true });
+}

@@ -1,0 +1,47 @@
+import { readFileSync } from 'node:fs';
+import { containerProblem, simulatedDemo } from '../../../cli/demo/simulated.ts';
+import type { Probe } from '../../../cli/doctor/check.ts';
+import { realProbe } from '../../../cli/doctor/probe.ts';
+import { Progress } from '../../../cli/up/progress.ts';
+import { ownFile, systemClock } from '../../../messaging/system/index.ts';
+
+function machine(capabilities: string, absent?: string): Probe {
+  const files: Record<string, string> = {
+    '/proc/self/status': `CapEff:\t${capabilities}\n`,
+    '/proc/self/mounts': 'cgroup2 /sys/fs/cgroup cgroup2 rw 0 0\n',
+  };
+  return {
+    ...realProbe(),
+    read: async (path) => files[path],
+    program: async (name) => (name === absent ? undefined : `/usr/bin/${name}`),
+    mode: async () => 0o755,
+    run: async () => ({ exitCode: 0, stdout: '', stderr: '' }),
+  };
+}
+
+test.each([
+  ['they need Linux', 'darwin', 0, machine('0')],
+  ['they need root', 'linux', 1000, machine('0')],
+  ['root: without CAP_NET_ADMIN, CAP_SYS_ADMIN', 'linux', 0, machine('a80425fb')],
+  ['containerd: containerd not found', 'linux', 0, machine('ffffffff', 'containerd')],
+  [undefined, 'linux', 0, machine('ffffffff', 'dig')],
+])('why containers cannot run: %s', async (expected, platform, uid, probe) => {
+  expect(await containerProblem(probe, platform, uid)).toBe(expected);
+});
+
+test('the simulated demo prints facts, status and messages, and fetches no page', async () => {
+  const lines: string[] = [];
+  const clock = systemClock();
+  await simulatedDemo({
+    manifest: readFileSync(ownFile('examples/nginx-pod.yaml'), 'utf8'),
+    clock,
+    progress: new Progress({ write: () => true, drained: async () => {}, isTty: false }, clock),
+    print: (line) => lines.push(line),
+    signal: new AbortController().signal,
+  });
+  const output = lines.join('\n');
+  expect(output).toContain('pod default/nginx-pod scheduled (node=n1');
+  expect(output).toMatch(/^nginx-pod +1\/1 +Running /m);
+  expect(output).toMatch(/pod nginx-pod → node n1 .*nginx/);
+  expect(output).not.toMatch(/http:|nats sub/);
+});
