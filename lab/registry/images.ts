@@ -6,6 +6,7 @@ import { chmod, copyFile, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from
 import { join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 import { buildImage, type Image, machineArchitecture } from './image.ts';
+import { librariesOf } from './libraries.ts';
 import { pauseProgram } from './pause.ts';
 import { storedImage, storeImage } from './store.ts';
 import { runTool } from './tool.ts';
@@ -17,21 +18,8 @@ const PATH = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin'
 const DOWNLOAD_BOUND_MS = 180_000;
 const TOOL_BOUND_MS = 60_000;
 
-/**
- * nginx and all that it is linked with on Debian 12; base-files and netbase so that it looks like a Debian.
- */
-const NGINX_PACKAGES = [
-  'nginx',
-  'nginx-common',
-  'libc6',
-  'libcrypt1',
-  'libpcre2-8-0',
-  'libssl3',
-  'zlib1g',
-  'media-types',
-  'base-files',
-  'netbase',
-];
+/** The image also gets nginx's libraries. base-files and netbase provide Debian's directory layout and /etc. */
+const NGINX_PACKAGES = ['nginx', 'nginx-common', 'media-types', 'base-files', 'netbase'];
 
 const NGINX_CONFIGURATION = `user www-data;
 worker_processes auto;
@@ -65,7 +53,9 @@ export interface BuildOptions {
  * Throws `SETUP` when the packages cannot be had.
  */
 export async function buildNginx(directory: string, options: BuildOptions = {}): Promise<Image> {
-  const key = `nginx-${machineArchitecture()}-${await packagesKey()}`;
+  const libraries = await librariesOf('nginx', (names) => apt('apt-cache', ['depends', ...names]));
+  const packages = [...NGINX_PACKAGES, ...libraries];
+  const key = `nginx-${machineArchitecture()}-${await packagesKey(packages)}`;
   const kept = options.cache === undefined ? undefined : await storedImage(options.cache, key);
   if (kept !== undefined) return kept;
   options.progress?.('building image nginx from Debian’s package');
@@ -74,7 +64,7 @@ export async function buildNginx(directory: string, options: BuildOptions = {}):
     const archives = join(work, 'archives');
     await mkdir(root, { mode: 0o755 });
     await mkdir(archives, { mode: 0o700 });
-    await apt(['download', ...NGINX_PACKAGES], archives);
+    await apt('apt-get', ['download', ...packages], archives);
     for (const file of (await readdir(archives)).sort()) {
       await runTool('dpkg', ['-x', join(archives, file), root], { boundMs: TOOL_BOUND_MS });
     }
@@ -121,8 +111,8 @@ async function inside<T>(parent: string, name: string, work: (path: string) => P
 }
 
 /** Names the exact versions of the packages and the recipe. Asks apt's lists only, not the network. */
-async function packagesKey(): Promise<string> {
-  const uris = await apt(['download', '--print-uris', ...NGINX_PACKAGES]);
+async function packagesKey(packages: readonly string[]): Promise<string> {
+  const uris = await apt('apt-get', ['download', '--print-uris', ...packages]);
   const versions = uris
     .split('\n')
     .filter((line) => line.startsWith("'"))
@@ -135,14 +125,18 @@ async function packagesKey(): Promise<string> {
 }
 
 /**
- * One apt-get command; when it fails since apt’s lists are missing or old, they are fetched and it is tried
+ * One apt command; when it fails since apt’s lists are missing or old, they are fetched and it is tried
  * again.
  */
-async function apt(args: readonly string[], directory?: string): Promise<string> {
+async function apt(
+  program: 'apt-get' | 'apt-cache',
+  args: readonly string[],
+  directory?: string,
+): Promise<string> {
   // Without its own user apt can write into a private directory; the archives' digests are checked all the
   // same.
   const run = () =>
-    runTool('apt-get', ['-q', '-o', 'APT::Sandbox::User=root', ...args], {
+    runTool(program, ['-q', '-o', 'APT::Sandbox::User=root', ...args], {
       directory,
       boundMs: DOWNLOAD_BOUND_MS,
     });
