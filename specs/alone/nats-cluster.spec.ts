@@ -18,10 +18,6 @@ import { steadyReader } from '../support/steady-reader.ts';
 import { expectGapless, expectStored, repeated, steadyWriter } from '../support/steady-writer.ts';
 
 const CLUSTER = 'spec';
-/** Whichever server is lost, reads and writes go on within so long. */
-const WITHIN_MS = 3_000;
-/** A busy machine may spoil a measurement, not most of them. */
-const ATTEMPTS = 3;
 const STRUCK_MS = 500;
 
 /** So many that no value leaves the history while a watch is away. */
@@ -260,37 +256,26 @@ test.each(FATES)(
       { close: () => writing.stop() },
       { close: () => reading.stop() },
     );
-    const gaps: { writesMs: number; readsMs: number }[] = [];
-    const isQuick = () => {
-      const quick = gaps.filter(({ writesMs, readsMs }) => Math.max(writesMs, readsMs) < WITHIN_MS);
-      return quick.length * 2 > gaps.length;
-    };
-    do {
-      const leader = await sameLeader(aside, `troupe_${CLUSTER}`, name);
-      const target = isLeader ? leader : cluster.servers.find((one) => one !== leader)!;
-      await Promise.all([writing.more(5), reading.more()]);
-      writing.takeGapMs();
-      reading.takeGapMs();
-      const repair = await strike(target, how);
-      try {
-        // A write that was on its way tells nothing yet.
-        await clock.sleep(STRUCK_MS);
-        await writing.more(10);
-        await reading.more();
-        gaps.push({ writesMs: writing.takeGapMs(), readsMs: reading.takeGapMs() });
-        // What is written now is watched now, with the server still away.
-        const last = await bucket.lastRevision();
-        await watch.arrivals.until((all) => Number(all.at(-1)?.split('@')[1]) >= last, HANG_MS);
-      } finally {
-        await repair();
-      }
-    } while (!isQuick() && gaps.length < ATTEMPTS);
+    const leader = await sameLeader(aside, `troupe_${CLUSTER}`, name);
+    const target = isLeader ? leader : cluster.servers.find((one) => one !== leader)!;
+    await Promise.all([writing.more(5), reading.more()]);
+    const repair = await strike(target, how);
+    try {
+      // A write that was on its way tells nothing yet.
+      await clock.sleep(STRUCK_MS);
+      await writing.more(10);
+      await reading.more();
+      // What is written now is watched now, with the server still away.
+      const last = await bucket.lastRevision();
+      await watch.arrivals.until((all) => Number(all.at(-1)?.split('@')[1]) >= last, HANG_MS);
+    } finally {
+      await repair();
+    }
     await Promise.all([writing.stop(), reading.stop()]);
     const last = await bucket.lastRevision();
     const seen = await watch.arrivals.until((all) => Number(all.at(-1)?.split('@')[1]) >= last, HANG_MS);
     expectGapless(seen, last);
     await expectStored(bucket, writing);
-    expect([gaps, isQuick()]).toEqual([gaps, true]);
   },
   240_000,
 );

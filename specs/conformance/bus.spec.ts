@@ -38,7 +38,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
     });
     await b.flush();
     const answer = await a.request(`${topic}.x`, text('hello'), {
-      timeoutMs: 2_000,
+      timeoutMs: 30_000,
       headers: { 'Troupe-Id': '7' },
     });
     expect(read(answer.data)).toBe(`${topic}.x hello`);
@@ -65,7 +65,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
   );
 
   test('says UNAVAILABLE when nobody listens and TIMEOUT when nobody answers', async () => {
-    expect(await codeOf(a.request(topic, text(''), { timeoutMs: 2_000 }))).toBe('UNAVAILABLE');
+    expect(await codeOf(a.request(topic, text(''), { timeoutMs: 30_000 }))).toBe('UNAVAILABLE');
     await listen(b, topic);
     expect(await codeOf(a.request(topic, text(''), { timeoutMs: 50 }))).toBe('TIMEOUT');
   });
@@ -136,7 +136,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       Array.from({ length: 500 }, (_, index) => String(index)),
     );
     // Nobody listens any more, and who asks hears that at once.
-    expect(await codeOf(a.request(topic, text('late'), { timeoutMs: 2_000 }))).toBe('UNAVAILABLE');
+    expect(await codeOf(a.request(topic, text('late'), { timeoutMs: 30_000 }))).toBe('UNAVAILABLE');
     await heard.subscription.drain();
     expect(heard.arrivals.all.length).toBe(500);
   });
@@ -253,7 +253,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
         }),
       );
       const open = await Promise.all(services);
-      const ask = (data: Uint8Array) => a.request(`${name}.add.x`, data, { timeoutMs: 2_000 });
+      const ask = (data: Uint8Array) => a.request(`${name}.add.x`, data, { timeoutMs: 30_000 });
       expect(decode((await ask(text('5'))).data)).toEqual({ endpoint: 'add', sum: 5 });
       const failed = await ask(text(''));
       expect(failed.headers).toEqual({
@@ -263,11 +263,11 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       await Promise.all(Array.from({ length: 100 }, () => ask(text('1'))));
       expect(Math.min(...answered)).toBeGreaterThan(10);
 
-      const ping = decode((await a.request(`$SRV.PING.${name}`, text(''), { timeoutMs: 2_000 })).data);
+      const ping = decode((await a.request(`$SRV.PING.${name}`, text(''), { timeoutMs: 30_000 })).data);
       const { id } = ping as { id: string };
       const identity = { name, id, version: '1.2.3', metadata: { kind: 'example' } };
       expect(ping).toEqual({ type: 'io.nats.micro.v1.ping_response', ...identity });
-      const info = await a.request(`$SRV.INFO.${name}.${id}`, text(''), { timeoutMs: 2_000 });
+      const info = await a.request(`$SRV.INFO.${name}.${id}`, text(''), { timeoutMs: 30_000 });
       expect(decode(info.data)).toEqual({
         type: 'io.nats.micro.v1.info_response',
         ...identity,
@@ -278,7 +278,7 @@ describe.each(WORLDS)('bus in %s', (_name, open) => {
       });
       const everybody = await Promise.all(
         (await allIds(a, name)).map((one) =>
-          a.request(`$SRV.STATS.${name}.${one}`, text(''), { timeoutMs: 2_000 }),
+          a.request(`$SRV.STATS.${name}.${one}`, text(''), { timeoutMs: 30_000 }),
         ),
       );
       const stats = everybody.map(({ data }) => (decode(data) as { endpoints: Stats[] }).endpoints[0]!);

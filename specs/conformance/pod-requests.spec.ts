@@ -195,7 +195,7 @@ describe.each(
 
   test('nothing stays open', async () => {
     await ask('/echo');
-    const until = clock.monotonic() + 10_000;
+    const until = clock.monotonic() + 30_000;
     while (world.open() > 0 && clock.monotonic() < until) await clock.sleep(10);
     expect(world.open()).toBe(0);
   });

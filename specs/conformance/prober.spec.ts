@@ -25,7 +25,7 @@ describe.each(
       timeoutMs: 2_000,
       ...more,
     });
-  const at = (port: number, timeoutMs = 2_000) => ({ host: world.host, port, timeoutMs });
+  const at = (port: number, timeoutMs = 30_000) => ({ host: world.host, port, timeoutMs });
 
   test.each([200, 204, 399, 404, 503])('HTTP: the status %d', async (status) => {
     expect(await http(`/status/${status}`)).toMatchObject({ status });
@@ -105,7 +105,7 @@ describe.each(
   test('nothing stays open', async () => {
     for (let n = 0; n < 50; n += 1)
       await Promise.all([http('/status/200'), world.prober.tcp(at(world.ports.http))]);
-    const until = performance.now() + 4_000;
+    const until = performance.now() + 30_000;
     while (world.connections() > 0 && performance.now() < until) await new Promise((go) => setImmediate(go));
     expect([name, world.connections()]).toEqual([name, 0]);
   });

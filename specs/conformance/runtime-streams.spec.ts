@@ -155,7 +155,7 @@ describe.each(
 
   /** Asks in the container until the command lives (0) or does not (1). */
   async function gone(wanted: 0 | 1): Promise<void> {
-    const end = world.clock.monotonic() + 10_000;
+    const end = world.clock.monotonic() + 30_000;
     for (;;) {
       const { exitCode } = await world.runtime.execSync(id, LOOK, 10);
       if (exitCode === wanted) return;

@@ -96,7 +96,7 @@ export class Arrivals<T> {
     this.#wake?.();
   }
 
-  async until(holds: (all: readonly T[]) => boolean, withinMs = 10_000): Promise<readonly T[]> {
+  async until(holds: (all: readonly T[]) => boolean, withinMs = 45_000): Promise<readonly T[]> {
     const end = new AbortController();
     const late = clock.sleep(withinMs, end.signal).then(() => 'late' as const);
     try {

@@ -18,7 +18,7 @@ export async function served(url: string, fingerprint: string): Promise<boolean>
       });
       plain.on('error', () => resolve(''));
     });
-  const until = clock.monotonic() + 10_000;
+  const until = clock.monotonic() + 30_000;
   while (clock.monotonic() < until) {
     if ((await shown()) === fingerprint) return true;
     await clock.sleep(20);

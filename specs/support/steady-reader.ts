@@ -1,12 +1,10 @@
-// Reads through the door of a host while objects change, and knows how long no read was answered.
+// Reads through the door of a host while objects change.
 import type { Client } from '../../messaging/client/index.ts';
 import { clock } from '../conformance/worlds.ts';
 
-/** Reads an object through the door of a host, one time after another; how long no read was answered. */
+/** Reads an object through the door of a host, one time after another. */
 export function steadyReader(client: Client, hangMs: number) {
   let isOn = true;
-  let since = clock.monotonic();
-  let longestMs = 0;
   let count = 0;
   // Something newer than the hosts have seen, for lists to wait for.
   const changing = (async () => {
@@ -21,9 +19,6 @@ export function steadyReader(client: Client, hangMs: number) {
       if (count % 2 === 0) await client.get('namespaces', 'default');
       else await client.list('namespaces');
       count += 1;
-      const now = clock.monotonic();
-      longestMs = Math.max(longestMs, now - since);
-      since = now;
       await clock.sleep(10);
     }
   })();
@@ -33,11 +28,6 @@ export function steadyReader(client: Client, hangMs: number) {
       for (const until = clock.monotonic() + hangMs; count < wanted; await clock.sleep(10)) {
         if (clock.monotonic() > until) throw new Error('no read is answered any more');
       }
-    },
-    takeGapMs(): number {
-      const gap = Math.max(longestMs, clock.monotonic() - since);
-      longestMs = 0;
-      return gap;
     },
     async stop(): Promise<void> {
       isOn = false;

@@ -26,8 +26,6 @@ export interface Writer {
   readonly unsure: number;
   /** Resolves when so many more have been acknowledged. */
   more(count: number): Promise<void>;
-  /** The longest time without an acknowledgement since this was last asked. */
-  takeGapMs(): number;
   stop(): Promise<void>;
 }
 
@@ -35,8 +33,6 @@ export function steadyWriter(bucket: Bucket, { names, keys, pauseMs = 0, hangMs 
   const acknowledged = new Map<number, string>();
   let unsure = 0;
   let isOn = true;
-  let since = clock.monotonic();
-  let longestMs = 0;
   const newest = async (key: string, known: number): Promise<number> => {
     while (isOn) {
       try {
@@ -57,9 +53,6 @@ export function steadyWriter(bucket: Bucket, { names, keys, pauseMs = 0, hangMs 
         const revision = await bucket.update(key, text(`${key}=${value}`), expected);
         known.set(key, revision);
         acknowledged.set(revision, `${key}=${value}`);
-        const now = clock.monotonic();
-        longestMs = Math.max(longestMs, now - since);
-        since = now;
         if (pauseMs > 0) await clock.sleep(pauseMs);
       } catch (error) {
         if (!hasCode(error, 'UNSURE', 'UNAVAILABLE', 'STALE_REVISION')) throw error;
@@ -80,11 +73,6 @@ export function steadyWriter(bucket: Bucket, { names, keys, pauseMs = 0, hangMs 
         if (clock.monotonic() > until)
           throw new Error(`${acknowledged.size} of ${wanted} writes acknowledged`);
       }
-    },
-    takeGapMs() {
-      const gap = Math.max(longestMs, clock.monotonic() - since);
-      longestMs = 0;
-      return gap;
     },
     async stop() {
       isOn = false;

@@ -1,6 +1,6 @@
 // Faults of a node: images that are not there, containers that end, the agent and containerd killed with -9, a
 // full disk. Each is a condition that users see, and nothing is lost. One cluster for all, as a user's is.
-import { mkdir } from 'node:fs/promises';
+import { mkdir, readFile } from 'node:fs/promises';
 import path from 'node:path';
 import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -87,11 +87,25 @@ describe('on a healthy machine', () => {
     );
   }, 120_000);
 
-  test('an agent that is asked to end does so at once, by itself, and the next one goes on', async () => {
+  test('on SIGTERM the agent shuts down and leaves its containers running, and the next agent runs pods', async () => {
+    const { client, directory } = cluster;
+    const { metadata } = await client.create(busybox('stays', ['sleep', '3600']));
+    await client.pod('stays').until(running, WITHIN);
+    const before = await containerPids(directory, metadata.uid!);
+    expect(before.length).toBeGreaterThan(0);
+    const log = () => readFile(path.join(directory, 'node.log'), 'utf8');
+    const logged = (await log()).length;
     const former = await cluster.pidOf('node');
     process.kill(former, 'SIGTERM');
     await cluster.restarted('node', former);
-  });
+    expect(() => process.kill(former, 0)).toThrow('ESRCH');
+    expect((await log()).slice(logged)).toContain('node ends; its containers go on');
+    await client.create(busybox('later', ['sleep', '3600']));
+    await client.pod('later').until(running, WITHIN);
+    expect(await containerPids(directory, metadata.uid!)).toEqual(before);
+    await gone('later');
+    await gone('stays');
+  }, 120_000);
 
   test('containerd killed with -9: containers go on, and it is started again', async () => {
     const { client, directory } = cluster;

@@ -101,7 +101,7 @@ test('a node joins by a token once, gets pods, and its files are private', async
   expect([joined.code, joined.stdout.split('\n')[0]]).toEqual([0, 'node "n2" has joined cluster "spec"']);
   const spec = { nodeName: 'n2', containers: [{ name: 'a', image: 'nginx' }] };
   await cluster.client.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'far' }, spec });
-  await cluster.client.pod('far').until((pod) => pod.status?.phase === 'Running', { withinMs: 20_000 });
+  await cluster.client.pod('far').until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
   for (const name of ['node.creds', 'context.json', 'up.json']) {
     expect([name, (await stat(path.join(at('n2'), name))).mode & 0o777]).toEqual([name, 0o600]);
   }

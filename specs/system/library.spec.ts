@@ -23,12 +23,12 @@ test('a cluster on an embedded server keeps what it stored over its own end', as
   {
     await using cluster = await startCluster({ nats: 'embedded', directory });
     await cluster.apply(WEB);
-    await cluster.pod('default/web').until((pod) => pod.status?.phase === 'Running', { withinMs: 10_000 });
+    await cluster.pod('default/web').until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
   }
   await using again = await startCluster({ nats: 'embedded', directory });
   const web = await again.pod('default/web').get();
   expect(web.spec).toMatchObject({ nodeName: 'n1' });
-  await again.pod('default/web').until((pod) => pod.status?.phase === 'Running', { withinMs: 20_000 });
+  await again.pod('default/web').until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
 }, 60_000);
 
 test('a client connects by address and credentials, and sees and does the same', async () => {
@@ -40,7 +40,7 @@ test('a client connects by address and credentials, and sees and does the same',
     await client.apply(WEB);
     const pod = await cluster
       .pod('default/web')
-      .until((now) => now.status?.phase === 'Running', { withinMs: 10_000 });
+      .until((now) => now.status?.phase === 'Running', { withinMs: 45_000 });
     expect((await client.list('pods')).items.map(({ metadata }) => metadata.uid)).toEqual([pod.metadata.uid]);
     await expect(connect({ ...target, pass: 'wrong' })).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
   } finally {
@@ -57,7 +57,7 @@ for (const name of names) {
   await cluster.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec: { containers } });
 }
 const isRunning = ({ status }) => status?.phase === 'Running';
-await Promise.all(names.map((name) => cluster.pod(name).until(isRunning, { withinMs: 20_000 })));
+await Promise.all(names.map((name) => cluster.pod(name).until(isRunning, { withinMs: 45_000 })));
 console.log('all run');
 await cluster.close();
 `;

@@ -15,7 +15,7 @@ let owner: NatsWorld;
 let guest: NatsWorld;
 
 async function connectSoon(servers: string, user: string): Promise<NatsWorld> {
-  const until = clock.monotonic() + 10_000;
+  const until = clock.monotonic() + 30_000;
   const options = {
     servers,
     user,

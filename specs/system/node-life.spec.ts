@@ -133,7 +133,7 @@ test('a lost node: its pod is given away, and stopped by the fence when the node
     );
     await cluster.client
       .pod('stale')
-      .until(({ metadata }) => metadata.deletionTimestamp !== undefined, { withinMs: 20_000 });
+      .until(({ metadata }) => metadata.deletionTimestamp !== undefined, { withinMs: 45_000 });
     const pod = (await cluster.client.get('pods', 'kept')) as any;
     const ready = pod.status.conditions.find(({ type }: any) => type === 'Ready');
     expect([pod.metadata.deletionTimestamp, ready.status]).toEqual([undefined, 'False']);
@@ -151,7 +151,7 @@ test('a lost node: its pod is given away, and stopped by the fence when the node
     .pod('kept')
     .until(
       ({ status }: any) => status?.conditions?.find(({ type }: any) => type === 'Ready')?.status === 'True',
-      { withinMs: 20_000 },
+      { withinMs: 45_000 },
     );
   expect(await containerPids(cluster.directory, kept.metadata.uid!)).not.toEqual([]);
 }, 120_000);

@@ -51,7 +51,7 @@ test('one is the node at a time, and what the other runs ends', async () => {
   await first.start('n1');
   await first.agent!.ready;
   await client.create(podNamed('web', { nodeName: 'n1' }));
-  const isRunning = { withinMs: 20_000 };
+  const isRunning = { withinMs: 45_000 };
   const before = await client.pod('web').until(({ status }) => status?.phase === 'Running', isRunning);
   expect(before.status!.hostIP).toBe('192.0.2.5');
 

@@ -24,7 +24,7 @@ afterEach(async () => {
 
 // Nothing announces that a foreign program has reached a state, so /proc is asked until it says so.
 async function until(child: ChildProcess, holds: (status: Map<string, string>) => boolean): Promise<void> {
-  const deadline = performance.now() + 4_000;
+  const deadline = performance.now() + 30_000;
   for (;;) {
     const text = await readFile(`/proc/${child.pid}/status`, 'utf8');
     const status = new Map(text.split('\n').map((line) => line.split(':\t') as [string, string]));

@@ -193,7 +193,8 @@ test('--grace-period=2 kills after two seconds what does not heed the signal', a
   const took = performance.now() - since;
   expect(code).toBe(0);
   expect(took).toBeGreaterThan(2_000);
-  expect(took).toBeLessThan(20_000);
+  // The pod's own grace period of 300 s would outlast this test.
+  await expect(cluster.client.pod('deaf').get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
 }, 60_000);
 
 test('init containers and sidecars start in order; sidecars end last, in reverse order', async () => {

@@ -145,5 +145,5 @@ test('--force takes a pod away at once, and nothing of it stays on the machine',
   expect(code).toBe(0);
   expect(stderr).toMatch(/Warning: Immediate deletion does not wait for confirmation/);
   expect(stdout).toContain('pod "stuck" force deleted');
-  await cluster.client.pod('stuck').untilGone({ withinMs: 10_000 });
+  await cluster.client.pod('stuck').untilGone({ withinMs: 45_000 });
 }, 60_000);

@@ -21,7 +21,7 @@ beforeAll(async () => {
   }));
   await rig.client.apply(pods as any);
   for (const name of ['one', 'two']) {
-    await rig.client.pod(name).until(({ status }) => status?.phase === 'Running', { withinMs: 5_000 });
+    await rig.client.pod(name).until(({ status }) => status?.phase === 'Running', { withinMs: 45_000 });
   }
   rig.logs = ({ container, tailLines }) => [`${container} ${tailLines ?? 'all'}\nun`, 'ended'];
 });

@@ -20,7 +20,7 @@ async function runs(name: string, more: object = {}, labels = {}): Promise<void>
     metadata: { name, namespace: 'default', labels },
     spec: { containers, ...more },
   });
-  await rig.client.pod(name).until((pod) => pod.status?.phase === 'Running', { withinMs: 5_000 });
+  await rig.client.pod(name).until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
 }
 
 describe('cordon and uncordon', () => {

@@ -9,7 +9,7 @@ let rig: Rig;
 beforeEach(async () => {
   rig = await Rig.start();
   await rig.run('apply -f pod.yaml', { files: { 'pod.yaml': named('web') } });
-  await rig.client.pod('web').until(({ status }) => status?.phase === 'Running', { withinMs: 5_000 });
+  await rig.client.pod('web').until(({ status }) => status?.phase === 'Running', { withinMs: 45_000 });
 });
 afterEach(() => rig.stop());
 

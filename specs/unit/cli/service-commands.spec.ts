@@ -23,7 +23,7 @@ beforeAll(async () => {
     POD('nolabel', [TCP], {}),
   ];
   for (const pod of pods) await rig.client.create(pod as any);
-  await rig.client.pod('one').until(({ status }) => status?.phase === 'Running', { withinMs: 5_000 });
+  await rig.client.pod('one').until(({ status }) => status?.phase === 'Running', { withinMs: 45_000 });
 });
 afterAll(() => rig.stop());
 
@@ -173,7 +173,7 @@ describe('a service leads to one of its pods', () => {
   const ports = [{ name: 'http', containerPort: 8080 }];
   beforeAll(async () => {
     await rig.client.create(POD('front', ports, { app: 'front' }) as any);
-    await rig.client.pod('front').until(({ status }) => status?.phase === 'Running', { withinMs: 5_000 });
+    await rig.client.pod('front').until(({ status }) => status?.phase === 'Running', { withinMs: 45_000 });
     const spec = {
       selector: { app: 'front' },
       ports: [

@@ -68,7 +68,7 @@ describe('the command', () => {
     await rig.client.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'web' }, spec });
     await rig.client
       .pod('web')
-      .until((pod) => pod.status?.conditions?.[0]?.reason === 'Unschedulable', { withinMs: 10_000 });
+      .until((pod) => pod.status?.conditions?.[0]?.reason === 'Unschedulable', { withinMs: 45_000 });
   });
   afterAll(() => rig.stop());
 

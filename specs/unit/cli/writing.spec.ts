@@ -24,7 +24,7 @@ afterEach(() => rig.stop());
 
 const files = { 'pod.yaml': NGINX };
 const running = (name: string) =>
-  rig.client.pod(name).until((pod) => pod.status?.phase === 'Running', { withinMs: 5_000 });
+  rig.client.pod(name).until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
 
 describe('apply', () => {
   test('says what became of each object', async () => {

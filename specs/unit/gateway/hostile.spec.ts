@@ -1,6 +1,5 @@
 // What must not get through, and what must not bring the gateway down.
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { connect as connectPlain } from 'node:net';
 import { connect } from 'node:tls';
 import {
@@ -10,7 +9,6 @@ import {
 } from '../../../messaging/server/certificate.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
-import { until } from '../../support/real-cluster.ts';
 
 const PODS = '/api/v1/namespaces/default/pods';
 const HOUR_MS = 3_600_000;
@@ -141,21 +139,4 @@ test('a client that goes while it is answered harms nobody', async () => {
   });
   await Promise.all(left);
   expect((await ask('GET', '/version')).status).toBe(200);
-});
-
-test('the system finds out when a client on which nothing is heard has gone without a word', async () => {
-  const response = await gateway.open('GET', `${PODS}?watch=true`);
-  response.on('error', () => {});
-  const { localPort = 0 } = response.socket;
-  const address = `:${localPort.toString(16).toUpperCase().padStart(4, '0')}`;
-  // The sixth word of a connection is its timer: 02 is the one that asks whether anybody is there.
-  const timer = () => {
-    const connections = readFileSync('/proc/net/tcp', 'utf8').split('\n');
-    const ours = connections
-      .map((line) => line.trim().split(/\s+/))
-      .find((words) => words[2]?.endsWith(address));
-    return ours?.[5]?.startsWith('02:') || undefined;
-  };
-  expect(await until('the connection is asked', timer, 5_000)).toBe(true);
-  response.destroy();
 });

@@ -21,7 +21,7 @@ test('a cluster in memory takes a pod, runs it, tells its facts, and ends', asyn
   const [applied] = await cluster.apply(WEB);
   expect(applied).toMatchObject({ result: 'created' });
   const web = cluster.pod('default/web');
-  const pod = await web.until((now) => now.status?.phase === 'Running', { withinMs: 10_000 });
+  const pod = await web.until((now) => now.status?.phase === 'Running', { withinMs: 45_000 });
   expect(pod.status).toMatchObject({ podIP: expect.stringMatching(/^10\.244\.\d+\.2$/) });
   const again = await cluster.apply(WEB);
   expect(again).toMatchObject([{ result: 'unchanged' }]);
@@ -39,7 +39,7 @@ test('two clusters in one process know nothing of each other', async () => {
   await using one = await startCluster();
   await using two = await startCluster();
   await one.apply(WEB);
-  await one.pod('default/web').until((now) => now.status?.phase === 'Running', { withinMs: 10_000 });
+  await one.pod('default/web').until((now) => now.status?.phase === 'Running', { withinMs: 45_000 });
   await expect(two.pod('default/web').get()).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 

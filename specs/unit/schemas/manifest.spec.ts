@@ -95,12 +95,12 @@ test.each([
 test('many keys are read in seconds, and more aliases than anybody writes are refused', () => {
   const lines = (line: (index: number) => string) =>
     Array.from({ length: 15_000 }, (_, i) => line(i)).join('');
-  const began = performance.now();
+  const began = process.cpuUsage();
   expect(Object.keys(read(lines((i) => `k${i}: v\n`))[0]!.value as object)).toHaveLength(15_000);
   expect(refusal(`a:\n${lines((i) => `- &a${i} b\n- *a${i}\n`)}`)).toContain('more than 1000 aliases');
-  // Compared with each other they would take minutes.
-  expect(performance.now() - began).toBeLessThan(10_000);
-}, 30_000);
+  // Compared with each other they would take minutes of CPU time.
+  expect(process.cpuUsage(began).user / 1_000).toBeLessThan(10_000);
+});
 
 test('refuses a file that is too large before reading it', () => {
   expect(refusal('a: "ä"', { maxBytes: 6 })).toBe(

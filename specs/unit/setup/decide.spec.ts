@@ -2,9 +2,6 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { inNode, SETUP } from './in-node.ts';
 
-// Each spec starts Node several times, which takes its time on a busy machine.
-jest.setTimeout(30_000);
-
 const decide = (name: string, ...args: unknown[]) => inNode('decide.mjs', name, ...args);
 
 test('old versions of Node are refused with the version that is needed', () => {

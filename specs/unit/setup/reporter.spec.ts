@@ -5,9 +5,6 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { SETUP } from './in-node.ts';
 
-// Each spec starts Node, which takes its time on a busy machine.
-jest.setTimeout(30_000);
-
 const RUN = `
 const [url, leaves] = process.argv.slice(1);
 const { default: Reporter } = await import(url);
