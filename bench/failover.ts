@@ -49,8 +49,9 @@ export async function failoverHost(): Promise<Figure[]> {
   return figuresOf('failover-host', gaps, baseline);
 }
 
-/** `failover-leader-*`: from the kill of the server that leads the stream to the next acknowledged write. */
-export async function failoverLeader(): Promise<Figure[]> {
+/** `failover-leader-*`: from killing or pausing the stream's leader to the next acknowledged write. */
+export async function failoverLeader(fault: 'killed' | 'paused'): Promise<Figure[]> {
+  const name = fault === 'killed' ? 'failover-leader' : 'failover-leader-paused';
   const directory = mkdtempSync(join(tmpdir(), 'troupe-bench-'));
   const servers = await startNatsCluster({ directory });
   try {
@@ -61,18 +62,19 @@ export async function failoverLeader(): Promise<Figure[]> {
     const writing = new Writing(world);
     await writing.begin();
     const baseline = await calm(writing);
-    const gaps = await killed('failover-leader', async () => {
+    const gaps = await killed(name, async () => {
       const leader = servers.servers[await leaderOf(world)]!;
       const since = performance.now();
-      await leader.kill();
-      const gap = await writing.answeredAfter(since);
-      await leader.restart();
+      if (fault === 'killed') await leader.kill();
+      else process.kill(leader.pid, 'SIGSTOP');
+      const repair = () => (fault === 'killed' ? leader.restart() : process.kill(leader.pid, 'SIGCONT'));
+      const gap = await writing.answeredAfter(since).finally(repair);
       await wholeAgain(world, servers.servers);
       await world.clock.sleep(APART_MS - (performance.now() - since));
       return gap;
     });
     await writing.end();
-    return figuresOf('failover-leader', gaps, baseline);
+    return figuresOf(name, gaps, baseline);
   } finally {
     await servers.stop();
     rmSync(directory, { recursive: true, force: true });

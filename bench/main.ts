@@ -1,5 +1,6 @@
 // `npm run bench [-- NAME…]`: runs the named benches, or all, and prints one tab-separated line a figure.
 import { claimsBound, claimsFound } from './claims.ts';
+import { configChange } from './config-change.ts';
 import { dnsQueries } from './dns.ts';
 import { endpointChange } from './endpoint-change.ts';
 import { failoverHost, failoverLeader } from './failover.ts';
@@ -29,6 +30,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'volumes-running': volumesRunning,
   'claims-bound': claimsBound,
   'claims-found': claimsFound,
+  'config-change': configChange,
   'volume-writes': volumeWrites,
   'node-full': nodeFull,
   'probe-load': probeLoad,
@@ -43,7 +45,8 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'host-memory-10k': hostMemory,
   soak,
   'failover-host': failoverHost,
-  'failover-leader': failoverLeader,
+  'failover-leader': () => failoverLeader('killed'),
+  'failover-leader-paused': () => failoverLeader('paused'),
 };
 
 const asked = process.argv.slice(2);
