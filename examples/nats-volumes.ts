@@ -10,7 +10,8 @@ const VERBS = ['provision', 'expand', 'unprovision'];
 
 /** What comes is JSON, `{ name, sizeBytes, … }`; each order may come again. */
 function carryOut(verb: string, { name, sizeBytes }: { name: string; sizeBytes: number }, directory: string) {
-  if (!/^[a-z0-9][a-z0-9-]*$/.test(name)) throw new Error(`${JSON.stringify(name)} is no name of a volume`);
+  if (!/^[a-z0-9][a-z0-9-]*$/.test(name))
+    throw new Error(`${JSON.stringify(name)} is not a valid volume name`);
   const path = join(directory, name);
   switch (verb) {
     case 'provision':

@@ -32,7 +32,7 @@ const claimCidr: PerformEffect = async (params: ClaimParams, scope) => {
   }
   const routed = params.avoid.filter((cidr) => overlaps(cidr, params.podNetwork)).join(', ');
   const cause = routed && `: its machine has routes to ${routed}`;
-  const message = `no range of ${params.podNetwork} is left for node ${scope.self.name}${cause}`;
+  const message = `no pod CIDR in ${params.podNetwork} is available for node ${scope.self.name}${cause}`;
   scope.note({ type: 'Warning', reason: 'CIDRNotAvailable', message });
   throw new TroupeError('REFUSED', message);
 };

@@ -62,14 +62,16 @@ export function takenWords(name: string, { holder }: Held, claim: Holder): Occur
     const message = `Node ${name} has been rebooted, boot id: ${claim.boot}`;
     return { type: 'Warning', reason: 'Rebooted', message };
   }
-  const message = `Node ${name} is another machine now${at(claim)}; the former${at(holder)} was not heard any more`;
+  const message =
+    `Node ${name} was replaced by another machine${at(claim)}; the ` +
+    `previous one${at(holder)} stopped sending heartbeats`;
   return { type: 'Warning', reason: 'NodeReplaced', message };
 }
 
 export function contestedWords(name: string, { holder }: Held, claim: Holder): Occurrence {
   const message =
-    `another machine${at(claim)} wants to be node ${name} and is refused ` +
-    `while the one that is${at(holder)} is heard: give it another name`;
+    `another machine${at(claim)} cannot register as node ${name} while the current ` +
+    `one${at(holder)} is sending heartbeats: give it another name`;
   return { type: 'Warning', reason: 'NodeNameConflict', message };
 }
 

@@ -33,7 +33,7 @@ export function conditionsIn({ described = {}, changedAt }: NodeContext, value: 
     const known = REPORTED.map((type) => conditions.find((one) => one.type === type) ?? { type });
     return [...others, ...known.map((condition) => ({ ...condition, ...unknown }))];
   }
-  const message = 'the node has no range of pod addresses yet';
+  const message = 'the node has no pod CIDR yet';
   const ready = { type: 'Ready', status: 'False', reason: 'NodeNotReady', message, lastTransitionTime };
   return [...conditions.filter(({ type }) => type !== 'Ready'), ready];
 }

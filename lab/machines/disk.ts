@@ -21,7 +21,9 @@ export async function makeDisk(machineDirectory: string): Promise<void> {
   try {
     await mount('-t', 'tmpfs', '-o', `size=${DISK_BYTES},mode=700,nosuid,nodev`, 'tmpfs', nats);
   } catch (cause) {
-    throw new TroupeError('SETUP', `no disk for nats-server: ${(cause as Error).message}`, { cause });
+    throw new TroupeError('SETUP', `cannot create a disk for nats-server: ${(cause as Error).message}`, {
+      cause,
+    });
   }
 }
 

@@ -90,5 +90,5 @@ async function applyCuts(plan: LabPlan): Promise<void> {
   const { exitCode, stderr } = await runProgram('nsenter', [where, '--', 'nft', '-f', '-'], table);
   if (exitCode === 0) return;
   const cure = 'The kernel needs nftables with the netdev family and its egress hook (Linux 5.16).';
-  throw new TroupeError('SETUP', `nothing can be cut: ${stderr.trim()}. ${cure}`);
+  throw new TroupeError('SETUP', `cannot partition the network: ${stderr.trim()}. ${cure}`);
 }

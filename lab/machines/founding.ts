@@ -34,8 +34,8 @@ async function decide(wishes: Omit<LabWishes, 'taken' | 'box'>): Promise<LabPlan
   const taken = (cidr: string) => routes.some((other) => overlaps(other, cidr));
   const plan = labPlan({ ...wishes, box, taken });
   if ((await namespaces()).includes(namespaceOf(plan.name, SWITCH))) {
-    const how = `take it down with troupe lab down --name ${plan.name}, or choose another --name`;
-    throw new TroupeError('SETUP', `there is a lab "${plan.name}" on this machine already: ${how}`);
+    const how = `remove it with troupe lab down --name ${plan.name}, or choose another --name`;
+    throw new TroupeError('SETUP', `lab "${plan.name}" already exists on this machine: ${how}`);
   }
   mkdirSync(plan.directory, { recursive: true, mode: 0o700 });
   for (const { name } of plan.machines) makePlace(placesOf(plan.directory).machine(name));

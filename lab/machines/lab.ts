@@ -179,7 +179,7 @@ export function statesOf(plan: LabPlan): MachineState[] {
 
 export function needsRoot(): void {
   if (process.getuid?.() === 0) return;
-  throw new TroupeError('SETUP', 'making machines needs root. Run as root, or with sudo.');
+  throw new TroupeError('SETUP', 'creating machines needs root. Run as root, or with sudo.');
 }
 
 /** Gives a machine these parts, and starts it when it is off; one that is on finds them by itself. */

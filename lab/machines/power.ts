@@ -99,7 +99,7 @@ export async function powerOn(
     .trimEnd()
     .split('\n')
     .slice(-3);
-  throw new TroupeError('SETUP', `machine ${name} does not start: ${words3.join(' ')}`);
+  throw new TroupeError('SETUP', `machine ${name} failed to start: ${words3.join(' ')}`);
 }
 
 /** At once, with all that runs on it. Nothing happens when it is off. */
@@ -107,7 +107,7 @@ export async function powerOff(directory: string, clock: Clock): Promise<void> {
   for (const pid of processesNaming(directory)) signalProcess(pid, 'SIGKILL');
   // The kernel ends all processes of the namespace before its init is gone.
   if (await holdsWithin(clock, GONE_WITHIN_MS, () => processesNaming(directory).length === 0)) return;
-  throw new TroupeError('SETUP', `the processes of ${directory} do not end`);
+  throw new TroupeError('SETUP', `the processes of ${directory} did not exit`);
 }
 
 /** Stops every process of the machine where it stands. */

@@ -69,7 +69,7 @@ function found(directory: string, names: readonly ProcessName[]): number[] {
   return names.flatMap((name) => {
     const pids = all.filter(([one]) => one === name).map(([, pid]) => pid);
     if (pids.length > 0) return pids;
-    throw new TroupeError('SETUP', `no ${name} runs on ${basename(directory)} now`);
+    throw new TroupeError('SETUP', `no ${name} is running on ${basename(directory)}`);
   });
 }
 

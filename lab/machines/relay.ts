@@ -97,8 +97,8 @@ export async function startRelay(
   await holdsWithin(clock, READY_WITHIN_MS, async () => isOver || (await isThere()));
   if (!isOver && (await isThere())) return;
   await endRelay(plan, machine, clock);
-  const why = readFileSync(path, 'utf8').trim() || 'its relay does not start';
-  const cure = 'The kernel has no netem, and holding frames back by hand needs perl and TUN/TAP.';
+  const why = readFileSync(path, 'utf8').trim() || 'its relay failed to start';
+  const cure = 'The kernel has no netem, and the userspace fallback needs perl and TUN/TAP.';
   throw new TroupeError('SETUP', `${machine} cannot be slowed down: ${why}. ${cure}`);
 }
 

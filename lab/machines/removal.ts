@@ -96,7 +96,7 @@ async function removeNamespace(space: string, clock: Clock): Promise<void> {
   if (!(await holdsWithin(clock, GONE_WITHIN_MS, async () => (await processesIn(space)).length === 0))) {
     throw new TroupeError(
       'SETUP',
-      `processes in ${space} do not end: ${(await processesIn(space)).join(' ')}`,
+      `processes in ${space} did not exit: ${(await processesIn(space)).join(' ')}`,
     );
   }
   await must('ip', ['netns', 'delete', space]);

@@ -80,5 +80,5 @@ export async function removeBoxLink(lab: string): Promise<void> {
   const isThere = async () => (await runProgram('ip', ['link', 'show', 'dev', link])).exitCode === 0;
   if (!(await isThere())) return;
   const { stderr } = await runProgram('ip', ['link', 'delete', link]);
-  if (await isThere()) throw new TroupeError('SETUP', `the link ${link} stays: ${stderr.trim()}`);
+  if (await isThere()) throw new TroupeError('SETUP', `failed to delete link ${link}: ${stderr.trim()}`);
 }

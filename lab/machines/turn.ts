@@ -17,7 +17,7 @@ export async function inTurn<T>(work: () => Promise<T>): Promise<T> {
     once(holder, 'exit').then(() => false),
   ]);
   if (!isHeld) {
-    const text = `another lab has been taking its addresses for more than ${WAIT_SECONDS} s: try again`;
+    const text = `another lab has held the address allocation lock for more than ${WAIT_SECONDS} s: try again`;
     throw new TroupeError('SETUP', text);
   }
   try {

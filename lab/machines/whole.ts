@@ -20,17 +20,17 @@ export function needsWhole(plan: LabPlan): void {
   const places = placesOf(plan.directory);
   const lab = `lab "${plan.name}"`;
   if (!existsSync(places.whole)) {
-    throw new TroupeError('SETUP', `${lab} was never finished, or is being made: ${takeDown(plan)}`);
+    throw new TroupeError('SETUP', `${lab} is incomplete or still being created: ${takeDown(plan)}`);
   }
   if (powerOf(places.machine(SWITCH)) === 'off') {
     throw new TroupeError(
       'SETUP',
-      `the switch of ${lab} is off, as after a restart of the box: ${takeDown(plan)}`,
+      `the network switch of ${lab} is down, possibly after a reboot: ${takeDown(plan)}`,
     );
   }
 }
 
 /** What to do about a lab that is not as it is wanted. */
 export function takeDown({ name, directory }: LabPlan): string {
-  return `take it down first (troupe lab down --name ${name} --directory ${directory})`;
+  return `remove it first (troupe lab down --name ${name} --directory ${directory})`;
 }

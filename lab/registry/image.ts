@@ -174,7 +174,7 @@ async function ask(
   const signal = AbortSignal.timeout(REQUEST_BOUND_MS);
   const answer = await fetch(url, { method, headers, body: body && new Uint8Array(body), signal }).catch(
     (cause: unknown) => {
-      throw new TroupeError('UNAVAILABLE', `registry ${url.origin} does not answer`, { cause });
+      throw new TroupeError('UNAVAILABLE', `registry ${url.origin} is not responding`, { cause });
     },
   );
   const text = await answer.text();

@@ -149,7 +149,7 @@ async function apt(
       return await run();
     } catch (cause) {
       const about = `Debian’s nginx package cannot be downloaded: ${(cause as Error).message}`;
-      throw new TroupeError('SETUP', `${about}; see that apt-get update works on this machine`, { cause });
+      throw new TroupeError('SETUP', `${about}; check that apt-get update works on this machine`, { cause });
     }
   }
 }

@@ -61,7 +61,7 @@ export async function startRegistry(options: RegistryOptions): Promise<Registry>
     const url = `http://127.0.0.1:${port}`;
     const answer = await fetch(`${url}/v2/`, { signal: AbortSignal.timeout(READY_BOUND_MS) });
     if (answer.status !== (options.users ? 401 : 200))
-      throw new TroupeError('SETUP', `docker-registry answers ${answer.status} at ${url}`);
+      throw new TroupeError('SETUP', `docker-registry returned ${answer.status} at ${url}`);
     await answer.arrayBuffer();
     return { url, port, pid: child.pid!, stop };
   } catch (error) {
@@ -110,7 +110,7 @@ async function htpasswd(users: Readonly<Record<string, string>>): Promise<string
     child.stdin.end(password);
     let hash = '';
     for await (const chunk of child.stdout) hash += chunk;
-    if (!hash.startsWith('$2y$')) throw new TroupeError('SETUP', 'perl cannot make a bcrypt hash');
+    if (!hash.startsWith('$2y$')) throw new TroupeError('SETUP', 'perl cannot compute a bcrypt hash');
     lines.push(`${user}:${hash}\n`);
   }
   return lines.join('');
@@ -141,7 +141,7 @@ function listening(child: ChildProcess): Promise<number> {
     });
     child.once('close', (code) => {
       clearTimeout(bound);
-      fail(`docker-registry ended with ${code}; is the package docker-registry installed?`);
+      fail(`docker-registry exited with ${code}; is the package docker-registry installed?`);
     });
   });
 }

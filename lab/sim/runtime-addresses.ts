@@ -14,7 +14,7 @@ export class PodAddresses {
     const match = /^(\d+)\.(\d+)\.(\d+)\.(\d+)\/(\d+)$/.exec(cidr);
     const numbers = (match ?? []).slice(1).map(Number);
     const bits = numbers.pop();
-    if (bits === undefined || bits > 30) throw new Error(`${cidr} is no range for pods`);
+    if (bits === undefined || bits > 30) throw new Error(`${cidr} is not a valid pod CIDR`);
     this.#size = 2 ** (32 - bits);
     this.#base = Math.floor(wholeOf(numbers) / this.#size);
   }

@@ -119,7 +119,7 @@ export class SimulatedImages {
   /** Sets or changes what a name stands for, from the next pull or container on. */
   set(name: string, image: SimulatedImage): void {
     const reference = imageReference(name);
-    if (reference === undefined) throw new Error(`${name} is no image's name`);
+    if (reference === undefined) throw new Error(`${name} is not a valid image name`);
     this.#known.set(reference, image);
   }
 

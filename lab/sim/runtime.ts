@@ -331,7 +331,7 @@ export class SimulatedRuntime implements Runtime {
   }
 
   #unavailable(call: string): TroupeError {
-    return simulatedError('unavailable', call, 'connection error: the runtime does not answer');
+    return simulatedError('unavailable', call, 'connection error: the runtime is not responding');
   }
 
   #tell(event: RuntimeEvent): void {

@@ -127,7 +127,7 @@ export class MemoryBucket implements Bucket {
     if (delayMs > network.writeTimeoutMs || !network.isConnected(this.#client)) {
       throw new TroupeError(
         'TIMEOUT',
-        `bucket "${this.name}": no answer within ${network.writeTimeoutMs} ms`,
+        `bucket "${this.name}": no response within ${network.writeTimeoutMs} ms`,
       );
     }
     return look(this.#state(), network.clock.now(), false);

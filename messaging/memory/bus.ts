@@ -141,7 +141,7 @@ export class MemoryBus implements Bus {
     if (this.#closed) return;
     this.#closed = true;
     for (const stop of [...this.#open]) stop();
-    this.#failWaiting('the bus was closed before the answer came');
+    this.#failWaiting('the bus was closed before the response arrived');
     this.#network.dismiss(this.#client);
     for (const listener of [...this.#statusListeners]) listener('closed');
     this.#statusListeners.clear();
@@ -191,7 +191,7 @@ export class MemoryBus implements Bus {
       this.#vanish();
       return;
     }
-    if (!connected) this.#failWaiting('the connection was lost before the answer came');
+    if (!connected) this.#failWaiting('the connection was lost before the response arrived');
     const status = connected ? 'connected' : 'disconnected';
     for (const listener of [...this.#statusListeners]) listener(status);
   }
@@ -213,9 +213,9 @@ function offline(subject: string): TroupeError {
 }
 
 function nobody(subject: string): TroupeError {
-  return new TroupeError('UNAVAILABLE', `${subject}: nobody answers`);
+  return new TroupeError('UNAVAILABLE', `${subject}: no responders`);
 }
 
 function late(subject: string, timeoutMs: number): TroupeError {
-  return new TroupeError('TIMEOUT', `${subject}: no answer within ${Math.round(timeoutMs)} ms`);
+  return new TroupeError('TIMEOUT', `${subject}: no response within ${Math.round(timeoutMs)} ms`);
 }

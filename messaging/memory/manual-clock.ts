@@ -99,7 +99,7 @@ export class ManualClock implements Clock {
   }
 
   #stuck(next: Pending | undefined, withinMs: number): string {
-    if (!next) return 'the promise waits although no timer is armed';
+    if (!next) return 'the promise is still pending and no timer is scheduled';
     return `the promise did not settle within ${withinMs} ms of the manual clock`;
   }
 

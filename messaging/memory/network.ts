@@ -265,7 +265,7 @@ export class MemoryNetwork {
       return;
     }
     const fields = { client: to.client.name, subject: message.subject, error };
-    this.#trace.log('error', 'a receiver of messages failed', fields);
+    this.#trace.log('error', 'a message handler failed', fields);
   }
 }
 

@@ -53,7 +53,7 @@ export class MemoryStore implements Store {
       away: [],
       syncAlways: false,
       warnings: [
-        'Everything is kept in memory only and is lost when this process ends.',
+        'All state is in memory and is lost when this process exits.',
         ...lost.map((name) => `Bucket "${name}" does not exist on the server.`),
       ],
     };

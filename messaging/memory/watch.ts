@@ -186,7 +186,7 @@ class Watch implements Observer {
     const from = this.#cursor + 1;
     const first = state.firstRevision(nowMs);
     if (from > state.lastRevision + 1 || (from < first && from <= state.lastRevision)) {
-      throw new TroupeError('GONE', `revision ${from} of bucket "${this.#input.name}" is no longer kept`);
+      throw new TroupeError('GONE', `revision ${from} of bucket "${this.#input.name}" is no longer retained`);
     }
     this.#queue = state.since(from, this.#filter, nowMs);
   }

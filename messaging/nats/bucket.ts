@@ -214,9 +214,9 @@ function acknowledged(message: { readonly data: Uint8Array }): number {
 function writeFailure(why: unknown, key: string, timeoutMs: number): unknown {
   switch (why as NoReply) {
     case 'nobody':
-      return new TroupeError('UNAVAILABLE', `${key}: JetStream does not answer`);
+      return new TroupeError('UNAVAILABLE', `${key}: JetStream is not responding`);
     case 'forbidden':
-      return new TroupeError('FORBIDDEN', `${key}: NATS does not let this user write here`);
+      return new TroupeError('FORBIDDEN', `${key}: this NATS user has no permission to write the key`);
     case 'timeout':
       return new TroupeError('UNSURE', `${key}: the write was not acknowledged within ${timeoutMs} ms`);
     case 'disconnected':

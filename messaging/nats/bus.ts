@@ -65,7 +65,7 @@ export class NatsBus implements Bus {
     const link = this.#link;
     const reply = link.newInbox();
     const stopStatus = link.onStatus(() =>
-      onFailure(new TroupeError('TIMEOUT', 'the connection was lost before the answer came')),
+      onFailure(new TroupeError('TIMEOUT', 'the connection was lost before the response arrived')),
     );
     if (link.status !== 'connected') onFailure(offline(subject));
     const inbox = link.connection.subscribe(reply, {
@@ -99,7 +99,7 @@ export class NatsBus implements Bus {
     const subscription = link.connection.subscribe(subject, {
       queue: options.queue,
       callback: (error, message) => {
-        if (error) link.trace.log('error', 'NATS ended a subscription', { subject, error: error.message });
+        if (error) link.trace.log('error', 'NATS closed a subscription', { subject, error: error.message });
         else deliver(link, message, onMessage);
       },
     });
@@ -147,7 +147,7 @@ function deliver(link: Link, message: Msg, onMessage: (message: NatsMessage) => 
   try {
     onMessage(new NatsMessage(link, message));
   } catch (error) {
-    link.trace.log('error', 'a receiver of messages failed', { subject: message.subject, error });
+    link.trace.log('error', 'a message handler failed', { subject: message.subject, error });
   }
 }
 

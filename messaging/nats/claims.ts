@@ -38,7 +38,7 @@ export async function spreadClaims(
 
 async function spread(link: Link, accountJwt: string): Promise<readonly string[]> {
   const names: string[] = [];
-  let refusal = 'no server answers';
+  let refusal = 'no server responded';
   const known = new Set(link.connection.info?.connect_urls).size || 1;
   await askEach(link, { subject: UPDATE, body: accountJwt, withinMs: ANSWERS_MS }, (answer) => {
     const { server, data, error } = answer as Answer;
@@ -47,5 +47,5 @@ async function spread(link: Link, accountJwt: string): Promise<readonly string[]
     return names.length >= known;
   });
   if (names.length > 0) return names.sort();
-  throw new TroupeError('UNAVAILABLE', `the NATS servers do not take what is revoked: ${refusal}`);
+  throw new TroupeError('UNAVAILABLE', `the NATS servers did not accept the revocation list: ${refusal}`);
 }

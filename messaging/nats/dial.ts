@@ -26,7 +26,7 @@ class EndingTransport extends NodeTransport {
         resolve(socket);
       });
       socket.once('error', reject);
-      socket.once('close', () => reject(new Error('the attempt was given up')));
+      socket.once('close', () => reject(new Error('the connection attempt was aborted')));
     });
   }
 

@@ -20,7 +20,7 @@ export interface DurabilityInput {
 
 /** How often servers sync that are not told. */
 const COMPILED_SYNC_MS = 120_000;
-const LATE_LEADER = 'a lost leader of the NATS servers is replaced only after 4 to 9 s.';
+const LATE_LEADER = 'NATS leader failover takes 4 to 9 s.';
 
 export function durabilityOf(input: DurabilityInput): Durability {
   const { isClustered, lost } = input;
@@ -40,7 +40,7 @@ export function durabilityOf(input: DurabilityInput): Durability {
     ...versionsOf(servers).flatMap(versionWarnings),
     ...lost.map((name) => `Bucket "${name}" does not exist on the server.`),
     ...copyWarnings(buckets, replicas, isClustered),
-    ...away.map((name) => `NATS server "${name}" is away or behind: each write is kept by one server less.`),
+    ...away.map((name) => `NATS server "${name}" is offline or lagging: writes have one replica fewer.`),
     ...syncWarnings(servers),
     ...systemWarnings(input.system, isClustered),
   ];
@@ -48,8 +48,8 @@ export function durabilityOf(input: DurabilityInput): Durability {
 }
 
 function systemWarnings(system: SystemUser, isClustered: boolean): string[] {
-  if (system === 'refused') return [`The system user that was given is none: ${LATE_LEADER}`];
-  return system === 'missing' && isClustered ? [`The system user is missing here: ${LATE_LEADER}`] : [];
+  if (system === 'refused') return [`The given system user has no system account access: ${LATE_LEADER}`];
+  return system === 'missing' && isClustered ? [`No system user is configured: ${LATE_LEADER}`] : [];
 }
 
 /** Servers that should keep what a stream holds and do not for the moment. */
@@ -73,16 +73,16 @@ function versionsOf(servers: readonly ServerFacts[]): string[] {
 function mixedWarnings(servers: readonly ServerFacts[]): string[] {
   if (versionsOf(servers).length < 2) return [];
   const each = servers.map(({ name, version }) => `"${name}" ${version}`).join(', ');
-  return [`NATS servers run different versions, and only what the oldest can do counts: ${each}.`];
+  return [`NATS servers run different versions, so only the features of the oldest are used: ${each}.`];
 }
 
 function copyWarnings(buckets: readonly BucketFacts[], replicas: number, isClustered: boolean): string[] {
   if (replicas > 1) {
     const fewer = buckets.filter((bucket) => bucket.replicas < replicas);
-    return fewer.map(({ name }) => `Bucket "${name}" is kept by fewer servers than the others are.`);
+    return fewer.map(({ name }) => `Bucket "${name}" has fewer replicas than the other buckets.`);
   }
-  const text = 'Each write is kept by one server only: losing its disk loses the cluster.';
-  return [isClustered ? `${text} There are more servers: raise the replicas of its streams.` : text];
+  const text = 'Each write is stored on one server only: losing its disk loses the cluster.';
+  return [isClustered ? `${text} More servers are available: increase the streams' replicas.` : text];
 }
 
 function syncWarnings(servers: readonly ServerFacts[]): string[] {
@@ -93,11 +93,11 @@ function syncWarnings(servers: readonly ServerFacts[]): string[] {
     const who = late.length === servers.length ? 'Writes' : `On ${named(late)} writes`;
     const text = `${who} reach the disk up to ${longestSync(late)} late: a power cut loses them.`;
     const old = versionsOf(late).find((version) => !featuresOf(version).syncAlways);
-    warnings.push(old === undefined ? text : `${text} nats-server ${old} cannot do better.`);
+    warnings.push(old === undefined ? text : `${text} nats-server ${old} cannot sync every write.`);
   }
   if (silent.length > 0) {
-    const who = silent.length === servers.length ? 'The server does' : `Of NATS ${named(silent)} does`;
-    warnings.push(`${who} not tell whether it syncs each write: set sync_interval: always.`);
+    const who = silent.length === servers.length ? 'The server does' : `NATS server ${named(silent)} does`;
+    warnings.push(`${who} not report whether it syncs each write: set sync_interval: always.`);
   }
   return warnings;
 }
@@ -108,8 +108,8 @@ function named(servers: readonly ServerFacts[]): string {
 
 /** In one sentence, for people. */
 export function durabilityLine({ servers, replicas, away, syncAlways }: Durability): string {
-  const copies = replicas === 1 ? 'kept by one server' : `kept by ${replicas} servers`;
-  const missing = away.length === 0 ? '' : ` (${away.length} away)`;
+  const copies = replicas === 1 ? 'stored on one server' : `stored on ${replicas} servers`;
+  const missing = away.length === 0 ? '' : ` (${away.length} unavailable)`;
   const versions = versionsOf(servers).join(', ');
   return `each write is ${copies}${missing}, ${syncWords(syncAlways, servers)} (nats-server ${versions})`;
 }
@@ -121,8 +121,8 @@ export function serverLine(server: ServerFacts): string {
 }
 
 function syncWords(syncAlways: boolean | undefined, servers: readonly ServerFacts[]): string {
-  if (syncAlways === undefined) return 'synced when the server likes';
-  return syncAlways ? 'synced at once' : `synced every ${longestSync(servers)}`;
+  if (syncAlways === undefined) return 'sync interval unknown';
+  return syncAlways ? 'synced immediately' : `synced every ${longestSync(servers)}`;
 }
 
 /** The longest time that a write may wait for the disk of one of them. */

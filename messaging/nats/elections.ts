@@ -145,7 +145,7 @@ export class Elections {
         if (dueAt > 0 || isStuck(members)) {
           const calls = callsWith(this.#calls.get(stream), now);
           if (calls === undefined) return;
-          trace.log('warn', 'the servers are asked for a new leader', { stream });
+          trace.log('warn', 'requesting a NATS leader election', { stream });
           call();
           this.#calls.set(stream, calls);
         }

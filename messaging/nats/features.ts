@@ -56,7 +56,7 @@ export function versionWarnings(version: string): string[] {
     warnings.push(`nats-server ${version} can lose a stream when it is killed: use 2.10.23 or later.`);
   }
   if (compareVersions(version, '2.11.0') < 0) {
-    warnings.push(`nats-server ${version} should run alone: replicas can diverge before 2.11.`);
+    warnings.push(`nats-server ${version} should not be clustered: replicas can diverge before 2.11.`);
   }
   return warnings;
 }

@@ -45,8 +45,8 @@ export class Link {
     this.#outage = outage;
     this.#given = given;
     this.#inboxPrefix = options.inboxPrefix ?? '_INBOX';
-    this.#pulse = new Pulse(connection, options.clock, () => this.#leave('does not answer'));
-    this.#company = new Company(options.clock, () => this.#leave('has lost the others'));
+    this.#pulse = new Pulse(connection, options.clock, () => this.#leave('is not responding'));
+    this.#company = new Company(options.clock, () => this.#leave('has lost contact with its peers'));
     this.#mux = new ReplyMux(connection, options.clock, this.newInbox());
     this.#attend();
     void this.#follow();
@@ -135,7 +135,7 @@ export class Link {
     const now = this.clock.monotonic();
     if (this.#status !== 'connected' || now < this.#staysUntil || !(isSure || this.#pulse.isWeak)) return;
     this.#staysUntil = now + LONELY_EACH_MS;
-    this.#leave('has lost the others');
+    this.#leave('has lost contact with its peers');
   }
 
   async close(): Promise<void> {
@@ -170,7 +170,7 @@ export class Link {
 
   /** Its connection is dropped, and the client goes to another server. */
   #leave(why: string): void {
-    this.trace.log('warn', `NATS server ${why}: leaving it`, { server: this.connection.getServer() });
+    this.trace.log('warn', `NATS server ${why}: disconnecting`, { server: this.connection.getServer() });
     void this.connection.reconnect();
   }
 
@@ -265,7 +265,7 @@ async function connectOnce(options: ConnectionOptions): Promise<NatsConnection> 
   let isRefused = false;
   const choose: typeof reconnectToServer = (pool, info) => {
     isRefused = !isOpen && pool.every(({ gossiped }) => gossiped);
-    if (isRefused) throw new Error('no server that was given takes this client');
+    if (isRefused) throw new Error('none of the configured servers accepted the connection');
     return reconnectToServer!(pool, info);
   };
   try {
@@ -283,7 +283,7 @@ export function offline(subject: string): TroupeError {
 }
 
 export function nobody(subject: string): TroupeError {
-  return new TroupeError('UNAVAILABLE', `${subject}: nobody answers`);
+  return new TroupeError('UNAVAILABLE', `${subject}: no responders`);
 }
 
 function requestFailure(subject: string, why: unknown, timeoutMs: number): unknown {
@@ -291,13 +291,16 @@ function requestFailure(subject: string, why: unknown, timeoutMs: number): unkno
     case 'nobody':
       return nobody(subject);
     case 'forbidden':
-      return new TroupeError('FORBIDDEN', `${subject}: NATS does not let this user publish here`);
+      return new TroupeError(
+        'FORBIDDEN',
+        `${subject}: this NATS user has no permission to publish to the subject`,
+      );
     case 'timeout':
-      return new TroupeError('TIMEOUT', `${subject}: no answer within ${Math.round(timeoutMs)} ms`);
+      return new TroupeError('TIMEOUT', `${subject}: no response within ${Math.round(timeoutMs)} ms`);
     case 'disconnected':
-      return new TroupeError('TIMEOUT', 'the connection was lost before the answer came');
+      return new TroupeError('TIMEOUT', 'the connection was lost before the response arrived');
     case 'closed':
-      return new TroupeError('TIMEOUT', 'the bus was closed before the answer came');
+      return new TroupeError('TIMEOUT', 'the bus was closed before the response arrived');
     default:
       return why;
   }

@@ -36,7 +36,7 @@ export class Place {
       return { fromRevision: undefined };
     const from = this.#cursor + 1;
     if (from > last + 1 || (from < first && from <= last)) {
-      throw new TroupeError('GONE', `revision ${from} of bucket "${this.#input.name}" is no longer kept`);
+      throw new TroupeError('GONE', `revision ${from} of bucket "${this.#input.name}" is no longer retained`);
     }
     return { fromRevision: from };
   }
@@ -68,6 +68,6 @@ export class Place {
 
   #replaced(info: StreamInfo): TroupeError {
     const code = info.config.storage === 'memory' ? 'GONE' : 'NOT_FOUND';
-    return new TroupeError(code, `bucket "${this.#input.name}" was lost by the server and made anew`);
+    return new TroupeError(code, `bucket "${this.#input.name}" was lost by the server and re-created`);
   }
 }

@@ -138,7 +138,7 @@ export class NatsStore implements Store {
     if (config?.storage !== 'memory') {
       throw new TroupeError('NOT_FOUND', `bucket "${name}" no longer exists on the server`);
     }
-    this.#link.trace.log('warn', 'a bucket kept in memory was lost by the server and is made anew', {
+    this.#link.trace.log('warn', 're-creating an in-memory bucket that the server lost', {
       bucket: name,
     });
     return this.#create(config);
@@ -146,10 +146,14 @@ export class NatsStore implements Store {
 }
 
 function tooFewServers({ name, num_replicas: copies }: StreamConfig, cause: unknown): TroupeError {
-  const text = `stream ${name}: there are too few NATS servers for ${copies} copies of each write`;
-  return new TroupeError('SETUP', `${text} (${(cause as Error).message}). Start more, or say --replicas 1`, {
-    cause,
-  });
+  const text = `stream ${name}: there are too few NATS servers for ${copies} replicas`;
+  return new TroupeError(
+    'SETUP',
+    `${text} (${(cause as Error).message}). Start more servers, or use --replicas 1`,
+    {
+      cause,
+    },
+  );
 }
 
 function streamOf(bucket: string): string {

@@ -100,7 +100,7 @@ export function userOf(seed: string, where: string): UserKeys {
   try {
     return { publicKey: keysOf(seed.trim()).getPublicKey(), seed: seed.trim() };
   } catch {
-    throw new TroupeError('SETUP', `${where} does not hold the key of a NATS user`);
+    throw new TroupeError('SETUP', `${where} does not contain a NATS user key`);
   }
 }
 
@@ -145,7 +145,8 @@ export function newSealKey(): { publicKey: string; open(text: string, by: string
     publicKey: keys.getPublicKey(),
     open(text, by) {
       const bytes = keys.open(Buffer.from(text, 'base64'), by);
-      if (bytes === null) throw new TroupeError('UNAUTHORIZED', 'what was sealed is not for this machine');
+      if (bytes === null)
+        throw new TroupeError('UNAUTHORIZED', 'the sealed data was not encrypted for this machine');
       return new TextDecoder().decode(bytes);
     },
   };
@@ -188,7 +189,7 @@ export function readCreds(text: string, where: string): CredsFacts & { jwt: stri
   const [jwt, seed] = [...text.matchAll(/-{3,}BEGIN[^\n]*-{3,}\s+(\S+)\s+-{3,}END/g)].map(([, body]) => body);
   try {
     const { name, sub: publicKey, exp, iat, nats } = claimsIn(jwt!);
-    if (!isPair(privateKeyOf(seed!), publicKey)) throw new Error('its key is not that of its user');
+    if (!isPair(privateKeyOf(seed!), publicKey)) throw new Error('the seed does not match the user JWT');
     return {
       jwt: jwt!,
       seed: seed!,
@@ -199,7 +200,7 @@ export function readCreds(text: string, where: string): CredsFacts & { jwt: stri
       inboxPrefix: nats.sub?.allow?.find((subject) => /^_INBOX[^.]*\.>$/.test(subject))?.slice(0, -2),
     };
   } catch {
-    throw new TroupeError('SETUP', `${where} does not hold NATS credentials`);
+    throw new TroupeError('SETUP', `${where} does not contain NATS credentials`);
   }
 }
 

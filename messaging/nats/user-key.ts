@@ -29,7 +29,7 @@ function bytesOf(text: string): Buffer {
   let count = 0;
   for (const letter of text) {
     const value = BASE32.indexOf(letter);
-    if (value < 0) throw new Error('it is not in base 32');
+    if (value < 0) throw new Error('it is not valid base32');
     bits = (bits << 5) | value;
     count += 5;
     if (count < 8) continue;

@@ -36,12 +36,12 @@ const CERTIFICATE = /certificate|self.signed|altnames|ERR_TLS_CERT/i;
 export function connectFailure(error: unknown, servers: readonly string[]): TroupeError {
   const where = servers.map(withoutSecrets).join(', ');
   if (error instanceof errors.AuthorizationError || error instanceof errors.UserAuthenticationExpiredError) {
-    const text = `NATS at ${where} refuses the credentials: ${error.message}`;
+    const text = `NATS at ${where} rejected the credentials: ${error.message}`;
     return new TroupeError('UNAUTHORIZED', text);
   }
   const reason = error instanceof Error ? error.message : String(error);
   if (CERTIFICATE.test(reason) || CERTIFICATE.test(String((error as { cause?: unknown }).cause ?? ''))) {
-    const text = `NATS at ${where} does not prove that it is the server of this cluster: ${reason}`;
+    const text = `NATS at ${where} could not be verified as this cluster's server: ${reason}`;
     return new TroupeError('UNAUTHORIZED', text, { cause: error });
   }
   return new TroupeError('UNAVAILABLE', `cannot reach NATS at ${where}: ${withoutSecrets(reason)}`, {

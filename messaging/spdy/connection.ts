@@ -116,7 +116,7 @@ export class SpdyConnection {
     }
     if (type === CONTROL.synStream) this.taken(isLast, body);
     if (type !== CONTROL.synReply && type !== CONTROL.reset) return;
-    if (body.length < 4) throw new SpdyError(`a control frame of type ${type} is cut off`);
+    if (body.length < 4) throw new SpdyError(`a control frame of type ${type} is truncated`);
     const stream = this.streams.get(body.readUInt32BE(0) & 0x7fff_ffff);
     if (!stream) return;
     if (type === CONTROL.synReply) {
@@ -130,10 +130,10 @@ export class SpdyConnection {
 
   /** The other side opens a stream. */
   private taken(isLast: boolean, body: Buffer): void {
-    if (!this.onStream) throw new SpdyError('the server wants to open a stream');
-    if (body.length < 10) throw new SpdyError('the opening of a stream is cut off');
+    if (!this.onStream) throw new SpdyError('the server tried to open a stream');
+    if (body.length < 10) throw new SpdyError('a SYN_STREAM frame is truncated');
     const id = body.readUInt32BE(0) & 0x7fff_ffff;
-    if (id % 2 === 0 || id <= this.newestTaken) throw new SpdyError(`a stream may not have the number ${id}`);
+    if (id % 2 === 0 || id <= this.newestTaken) throw new SpdyError(`invalid stream ID ${id}`);
     this.newestTaken = id;
     // Read in any case: the next block is compressed with what stands in this one.
     const headers = this.headersIn.read(body.subarray(10));

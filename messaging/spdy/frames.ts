@@ -89,8 +89,9 @@ export class FrameReader {
         bytes = bytes.subarray(HEAD_BYTES);
         continue;
       }
-      if (first >>> 16 !== VERSION) throw new SpdyError('what came is not SPDY/3.1');
-      if (length > LONGEST_CONTROL_BYTES) throw new SpdyError(`a control frame of ${length} bytes came`);
+      if (first >>> 16 !== VERSION) throw new SpdyError('the received data is not SPDY/3.1');
+      if (length > LONGEST_CONTROL_BYTES)
+        throw new SpdyError(`a control frame of ${length} bytes is too large`);
       if (bytes.length < HEAD_BYTES + length) break;
       const body = bytes.subarray(HEAD_BYTES, HEAD_BYTES + length);
       frames.push({ kind: 'control', type: first & 0xffff, isLast, body });

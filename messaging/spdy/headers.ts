@@ -56,20 +56,20 @@ function inflated(bytes: Buffer, dictionary: Buffer): Buffer {
   try {
     return inflateRawSync(bytes, { dictionary, finishFlush, maxOutputLength: LONGEST_BLOCK_BYTES });
   } catch (cause) {
-    throw new SpdyError('headers came that cannot be inflated', { cause });
+    throw new SpdyError('cannot decompress the received headers', { cause });
   }
 }
 
 function headersOf(plain: Buffer): SpdyHeaders {
   let at = 0;
   const uint = () => {
-    if (at + 4 > plain.length) throw new SpdyError('a header block is cut off');
+    if (at + 4 > plain.length) throw new SpdyError('a header block is truncated');
     at += 4;
     return plain.readUInt32BE(at - 4);
   };
   const text = () => {
     const length = uint();
-    if (length > plain.length - at) throw new SpdyError('a header block is cut off');
+    if (length > plain.length - at) throw new SpdyError('a header block is truncated');
     at += length;
     return plain.toString('utf8', at - length, at);
   };

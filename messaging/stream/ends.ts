@@ -39,7 +39,7 @@ export interface OpenOptions {
  */
 export async function openStream(options: OpenOptions): Promise<ByteStream> {
   const { bus, clock, subject, data, peer, incoming, outgoing, signal } = options;
-  if (signal?.aborted) throw new TroupeError('UNAVAILABLE', 'the stream was left before it was opened');
+  if (signal?.aborted) throw new TroupeError('UNAVAILABLE', 'the stream was abandoned before it opened');
   if (bus.status !== 'connected') throw new TroupeError('UNAVAILABLE', 'there is no connection to NATS');
   const limits = { ...STREAM_LIMITS, ...options.limits };
   const headers = {
@@ -135,7 +135,7 @@ export function acceptStream(message: Message, options: AcceptOptions): ByteStre
   const stopStatus = bus.onStatus((status) => {
     if (status !== 'connected') stream.lost(new TroupeError('UNAVAILABLE', 'there is no connection to NATS'));
   });
-  const stop = () => stream.fail(new TroupeError('UNAVAILABLE', 'the other side is stopping'));
+  const stop = () => stream.fail(new TroupeError('UNAVAILABLE', 'the peer is shutting down'));
   signal?.addEventListener('abort', stop);
   stream.signal.addEventListener('abort', () => {
     inbox.unsubscribe();

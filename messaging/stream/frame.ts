@@ -77,5 +77,5 @@ function whole(headers: Headers, field: Field): number {
 }
 
 function wrong(field: Field): TroupeError {
-  return new TroupeError('BAD_REQUEST', `a message of a stream has a wrong header ${HEADER[field]}`);
+  return new TroupeError('BAD_REQUEST', `a stream message has an invalid header ${HEADER[field]}`);
 }

@@ -25,7 +25,7 @@ export class Incoming {
 
   /** Errors: `BAD_REQUEST` when it is more than was granted, or comes after the end. */
   add(bytes: Uint8Array, isLast: boolean): void {
-    if (this.#isClosed) throw new TroupeError('BAD_REQUEST', 'bytes came in a channel that was closed');
+    if (this.#isClosed) throw new TroupeError('BAD_REQUEST', 'received data on a closed channel');
     if (this.#waitingBytes + bytes.length > this.#windowBytes) {
       throw new TroupeError('BAD_REQUEST', `more than ${this.#windowBytes} bytes were sent without credit`);
     }

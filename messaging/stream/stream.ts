@@ -67,7 +67,10 @@ export class ByteStream {
     });
     this.opened = new Promise((resolve, reject) => {
       this.#onOpen = resolve;
-      this.done.then(() => reject(new TroupeError('UNAVAILABLE', 'the stream ended unopened')), reject);
+      this.done.then(
+        () => reject(new TroupeError('UNAVAILABLE', 'the stream closed before it opened')),
+        reject,
+      );
     });
     for (const waited of [this.done, this.opened]) waited.catch(() => {});
     for (const name of incoming) {
@@ -200,7 +203,7 @@ export class ByteStream {
   #add(frame: Extract<Frame, { type: 'bytes' }>): void {
     const channel = this.#incoming.get(frame.channel);
     if (!channel)
-      throw new TroupeError('BAD_REQUEST', `this stream takes nothing in channel ${frame.channel}`);
+      throw new TroupeError('BAD_REQUEST', `this stream does not accept data on channel ${frame.channel}`);
     channel.add(frame.bytes, frame.isLast);
   }
 
@@ -237,7 +240,7 @@ export class ByteStream {
       const silentMs = clock.monotonic() - this.#heardAt;
       const mostMs = this.#isOpen ? limits.silenceMs : limits.openMs;
       if (silentMs >= mostMs) {
-        const text = `${peer} does not answer any more: nothing was heard of it for ${Math.round(silentMs)} ms`;
+        const text = `${peer} stopped responding: no message for ${Math.round(silentMs)} ms`;
         this.fail(this.#isOpen ? broken(text) : new TroupeError('TIMEOUT', text));
       } else {
         this.#say({ type: 'alive', last: this.#sent });

@@ -142,8 +142,8 @@ test('what the servers promise is told as they tell it', async () => {
   expect(whole.warnings).not.toContainEqual(expect.stringContaining('one server only'));
   if (serverVersion.startsWith('2.9.')) {
     expect(whole.warnings).toEqual([
-      `nats-server ${serverVersion} should run alone: replicas can diverge before 2.11.`,
-      `Writes reach the disk up to 2 minutes late: a power cut loses them. nats-server ${serverVersion} cannot do better.`,
+      `nats-server ${serverVersion} should not be clustered: replicas can diverge before 2.11.`,
+      `Writes reach the disk up to 2 minutes late: a power cut loses them. nats-server ${serverVersion} cannot sync every write.`,
     ]);
   }
   const leader = await leaderOf(world, 'told');
@@ -154,7 +154,7 @@ test('what the servers promise is told as they tell it', async () => {
   expect(less.away).toEqual([name]);
   expect(less.servers.map((server) => server.name)).not.toContain(name);
   expect(less.warnings).toContain(
-    `NATS server "${name}" is away or behind: each write is kept by one server less.`,
+    `NATS server "${name}" is offline or lagging: writes have one replica fewer.`,
   );
   await other.restart();
   await toldUntil(world, ({ away }) => away.length === 0);
@@ -170,7 +170,9 @@ test.each([
     await world.store.bucket('told');
     const { warnings, servers } = await toldUntil(world, ({ away }) => away.length === 0);
     expect(servers.map(({ name }) => name)).toEqual(['troupe-1', 'troupe-2', 'troupe-3']);
-    expect(warnings).toContainEqual(expect.stringMatching(/^The system user that was given is none/));
+    expect(warnings).toContainEqual(
+      expect.stringMatching(/^The given system user has no system account access/),
+    );
   },
   60_000,
 );

@@ -93,7 +93,7 @@ describe.each(selectSides(Object.keys(sides)))('files: %s', (name) => {
     'the path %j is refused everywhere',
     async (path) => {
       const { files } = side;
-      expect(() => files.absolute(path)).toThrow('is not a path below');
+      expect(() => files.absolute(path)).toThrow('is not a path inside');
       for (const call of [
         () => files.read(path),
         () => files.write(path, bytes('x')),

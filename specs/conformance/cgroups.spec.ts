@@ -78,7 +78,7 @@ describeReal('the real side', () => {
       await writeFile(path.join(root, 'cgroup.controllers'), 'cpu memory\n');
       await expect(cgroups.bound('/troupe/pod1', { ...free, processes: 5 })).rejects.toMatchObject({
         code: 'SETUP',
-        message: 'this machine has no control groups for pids',
+        message: 'this machine has no pids cgroup controller',
       });
     } finally {
       await rm(root, { recursive: true, force: true });

@@ -51,7 +51,7 @@ test.each(
   expect(await ask(port)).toEqual([503, 'yes', '503']);
   await expect(doors.open(port, () => ({ status, headers: {}, body: '' }))).rejects.toMatchObject({
     code: 'SETUP',
-    message: `cannot listen at port ${port}: address already in use`,
+    message: `cannot listen on port ${port}: address already in use`,
   });
   await door.close();
   expect(await ask(port)).toBeUndefined();

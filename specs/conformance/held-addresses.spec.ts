@@ -85,8 +85,8 @@ describeReal('the real side', () => {
     await real().check();
     expect(await rules()).toBe(before);
     const away = real(BRIDGE, '203.0.113.9');
-    await expect(away.check()).rejects.toThrow('no link bears the address of this machine');
-    await expect(away.keep([ONE!])).rejects.toThrow('no link bears the address of this machine');
+    await expect(away.check()).rejects.toThrow("no network interface has this machine's address");
+    await expect(away.keep([ONE!])).rejects.toThrow("no network interface has this machine's address");
     await away.keep([]);
   });
 

@@ -180,7 +180,7 @@ describeReal('in the kernel', () => {
     for (let attempt = 0; attempt < 3; attempt += 1) {
       await expect(rules.keep(OWN, many(4))).rejects.toMatchObject({
         code: 'SETUP',
-        message: expect.stringMatching(/^nftables refuses the rules of Services: \S/),
+        message: expect.stringMatching(/^nftables rejected the Service rules: \S/),
       });
       expect(await tables()).toBe(before);
     }

@@ -176,19 +176,19 @@ describe.each(
     expect((await ask('/long', { mostBytes: LONG.length }))[2]).toBe(LONG);
     await expect(ask('/long', { mostBytes: LONG.length - 1 })).rejects.toMatchObject({
       code: 'TOO_LARGE',
-      message: `the answer of the pod at 127.0.0.1:${world.ports.http} has more than ${LONG.length - 1} bytes`,
+      message: `the response from the pod at 127.0.0.1:${world.ports.http} exceeds ${LONG.length - 1} bytes`,
     });
   });
 
   test('too late, nobody there, and one that hangs up', async () => {
     await expect(ask('/slow', { timeoutMs: 50 })).rejects.toMatchObject({
       code: 'TIMEOUT',
-      message: `the pod at 127.0.0.1:${world.ports.http} did not answer within 50 ms`,
+      message: `the pod at 127.0.0.1:${world.ports.http} did not respond within 50 ms`,
     });
     const { closed, rude } = world.ports;
     await expect(ask('/', { port: closed })).rejects.toMatchObject({
       code: 'UNAVAILABLE',
-      message: `the pod at 127.0.0.1:${closed} cannot be asked: ECONNREFUSED`,
+      message: `the request to the pod at 127.0.0.1:${closed} failed: ECONNREFUSED`,
     });
     await expect(ask('/', { port: rude })).rejects.toMatchObject({ code: 'UNAVAILABLE' });
   });

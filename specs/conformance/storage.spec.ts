@@ -221,12 +221,12 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     [
       LOCAL_PATH,
       { volumeMode: 'Block' },
-      'volumeMode: Unsupported value: "Block": troupe.dev/local-path makes directories; use troupe.dev/loop',
+      'volumeMode: Unsupported value: "Block": troupe.dev/local-path provisions directories; use troupe.dev/loop',
     ],
     [
       LOCAL_PATH,
       { from: { volumeHandle: 'other' } },
-      'dataSource: troupe.dev/local-path makes empty volumes only',
+      'dataSource: troupe.dev/local-path provisions only empty volumes',
     ],
     [
       LOCAL_PATH,
@@ -236,7 +236,7 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
     [
       LOOP,
       { accessModes: ['ReadWriteMany'] },
-      'accessModes: Unsupported value: "ReadWriteMany": the volume lies on one node',
+      'accessModes: Unsupported value: "ReadWriteMany": the volume is local to one node',
     ],
     [
       LOOP,
@@ -468,7 +468,7 @@ describeReal('on the machine', () => {
       await file.write('precious', at);
       await file.sync();
       await expect(side.storage.stage(onDisk(path))).rejects.toThrow(
-        `disk ${path} has no file system, but is not empty; it gets one when its first and last 8 MiB are zeros`,
+        `disk ${path} has no file system, but is not empty; it is formatted only if its first and last 8 MiB are zeros`,
       );
       const { buffer } = await file.read(Buffer.alloc(8), 0, 8, at);
       expect(buffer.toString()).toBe('precious');
@@ -492,7 +492,7 @@ describeReal('on the machine', () => {
   test('a machine without an NFS client says so', async () => {
     await answerNfs('echo "mount.nfs: No such device" >&2; exit 32');
     await expect(side.storage.stage(exported)).rejects.toThrow(
-      "mount failed: mount.nfs: No such device; this machine has no NFS client: nfs-common, or the kernel's part",
+      'mount failed: mount.nfs: No such device; this machine has no NFS client: it needs nfs-common and kernel NFS support',
     );
     await side.storage.unstage(exported);
   });

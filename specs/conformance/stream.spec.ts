@@ -192,9 +192,7 @@ describe.each(WORLDS)('streams in %s', (_name, open) => {
     });
     await expect(left.done).rejects.toMatchObject({
       code: 'STREAM_BROKEN',
-      message: expect.stringMatching(
-        /^the node does not answer any more: nothing was heard of it for \d+ ms$/,
-      ),
+      message: expect.stringMatching(/^the node stopped responding: no message for \d+ ms$/),
     });
     await expect((await deaf).done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
     near.leave();

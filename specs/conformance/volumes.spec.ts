@@ -271,7 +271,7 @@ describe.each(selectSides(Object.keys(sides)))('volumes: %s', (name) => {
       'hostPath type check failed: P is not a character device',
     ]);
     expect(await refused(join(outside, 'no/where'), 'FileOrCreate')).toMatch(
-      /^hostPath cannot be made: P: ENOENT$/,
+      /^cannot create hostPath: P: ENOENT$/,
     );
   });
 
@@ -428,7 +428,7 @@ describeReal('on the machine', () => {
       await new Promise((resolve) => runtime.stdout.once('data', resolve));
       const hidden = await openVolumes(join(root, 'v'), socket);
       await hidden.makeDirectory('pods/u/d', { mode: 0o777 });
-      const why = /does not see those below/;
+      const why = /cannot see mounts under/;
       await expect(hidden.mountMemory('pods/u/m', { mode: 0o777 })).rejects.toThrow(why);
       await expect(hidden.makeDirectory(`${IN_MEMORY}/u/s`, { mode: 0o777 })).rejects.toThrow(why);
       await expect(hidden.bind(hidden.absolute('pods/u/d'), 'x', 'pods/u/parts/0')).rejects.toThrow(why);

@@ -137,7 +137,7 @@ describe('a node that leads Services by ip_vs', () => {
     ];
     expect([first.leader, second.leader]).toEqual([
       'ip_vs (rr)',
-      'nftables (another node on this machine leads Services by ip_vs, which has one list for all)',
+      'nftables (another node on this machine proxies Services with ip_vs, whose table is shared)',
     ]);
     // The third pod is the other node's from now on. Both clusters have a Service at the same address.
     const far = '10.244.9.4';

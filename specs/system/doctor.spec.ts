@@ -30,7 +30,7 @@ test('nothing is missing here; a running cluster, a public context file and a de
     expect(named(healthy.checks, 'durability')[0]).toMatchObject({
       verdict: 'ok',
       found: expect.stringMatching(
-        /^each write is kept by one server, synced every 2 minutes \(nats-server 2\./,
+        /^each write is stored on one server, synced every 2 minutes \(nats-server 2\./,
       ),
     });
     expect(named(healthy.checks, 'nats').map(({ found }) => found)).toEqual([
@@ -42,7 +42,7 @@ test('nothing is missing here; a running cluster, a public context file and a de
       'troupe_spec_events: 1 copy, in memory',
     ]);
     expect(named(healthy.checks, 'durability').map(({ found }) => found)).toContain(
-      'Each write is kept by one server only: losing its disk loses the cluster.',
+      'Each write is stored on one server only: losing its disk loses the cluster.',
     );
 
     const { context } = placeOf(directory);

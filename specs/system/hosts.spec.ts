@@ -213,7 +213,7 @@ test('each nats-server killed -9 in its turn', async () => {
   await work.stop();
   await settled(work);
   // Hosts need no more for that than the context file: alone/nats-cluster says how soon there is another leader.
-  expect(plane.hosts.some((host) => host.hasSaid('the servers are asked for a new leader'))).toBe(true);
+  expect(plane.hosts.some((host) => host.hasSaid('requesting a NATS leader election'))).toBe(true);
   await noConsumerLeft();
 }, 300_000);
 

@@ -72,11 +72,11 @@ async function fillDisk(): Promise<void> {
 test('what a pod writes is kept on a disk that is full; a second image that would not fit is not made', async () => {
   // With this option the kernel gives back what is deleted.
   const volume = await made('first', { mountOptions: ['discard'] });
-  await expect(made('second')).rejects.toThrow(/^the disk has \d+ bytes left, 67108864 are asked for$/);
+  await expect(made('second')).rejects.toThrow(/^the disk has \d+ bytes free, but 67108864 were requested$/);
   const { source } = volume;
   await expect(
     storage.expand({ name: 'first', provisioner: LOOP, source, sizeBytes: 128 * MIB }),
-  ).rejects.toThrow(/^the disk has \d+ bytes left, 67\d+ are asked for$/);
+  ).rejects.toThrow(/^the disk has \d+ bytes free, but 67\d+ were requested$/);
   const written = Buffer.alloc(48 * MIB, 'kept');
   await used(volume, async (path) => {
     await writeFile(join(path, 'file'), written);
@@ -96,7 +96,7 @@ test('what a pod gives back of its device is nobody else’s, and is taken again
   const volume = await made('first', { isBlock: true });
   await used(volume, (path) => succeed('blkdiscard', path));
   expect(await takenBytes('first')).toBeLessThan(MIB);
-  await expect(made('second')).rejects.toThrow(/^the disk has \d+ bytes left/);
+  await expect(made('second')).rejects.toThrow(/^the disk has \d+ bytes free/);
   await used(volume, async () => expect(await takenBytes('first')).toBeGreaterThanOrEqual(64 * MIB));
   // Where others have it by now, the volume is had as it is.
   await used(volume, (path) => succeed('blkdiscard', path));
@@ -110,5 +110,5 @@ test('where a file system cannot reserve room, what was promised is counted', as
   process.env.PATH = `${root}:${PATH}`;
   await made('first');
   expect(await takenBytes('first')).toBeLessThan(16 * MIB);
-  await expect(made('second')).rejects.toThrow(/^the disk has \d+ bytes left, 67108864 are asked for$/);
+  await expect(made('second')).rejects.toThrow(/^the disk has \d+ bytes free, but 67108864 were requested$/);
 });

@@ -229,9 +229,7 @@ test('a token that expired, was revoked, or leads to a server that is not the cl
   );
   const foreign = newAuthority('other', Date.now(), 1_000_000).certificate;
   const misleading = tokenText({ ...readTokenText(revoked.token), ca: foreign });
-  expect(await refusal('node', 'n5', misleading)).toContain(
-    'does not prove that it is the server of this cluster',
-  );
+  expect(await refusal('node', 'n5', misleading)).toContain('could not be verified as this cluster');
 }, 120_000);
 
 test('no secret is in a log, a plan, the store’s record or a list of processes', async () => {

@@ -208,14 +208,14 @@ test('what cannot be is said, and a second lab of that name is refused', async (
     1,
     '',
     expect.stringContaining(
-      `error: lab "${lab.name}" has 2 nodes and not 5: take it down first (troupe lab down `,
+      `error: lab "${lab.name}" has 2 nodes and not 5: remove it first (troupe lab down `,
     ),
   ]);
   const elsewhere = await mkdtemp('/tmp/tlab-');
   const other = await troupe(['lab', 'up', '--name', lab.name, '--directory', elsewhere]);
   expect([other.code, other.stderr]).toEqual([
     1,
-    expect.stringContaining(`there is a lab "${lab.name}" on this machine already`),
+    expect.stringContaining(`lab "${lab.name}" already exists on this machine`),
   ]);
   expect(await readdir(elsewhere)).toEqual([]);
   await rm(elsewhere, { recursive: true });
@@ -240,7 +240,7 @@ test('down takes all away although the lab was killed while it was being made, a
       word,
       1,
       '',
-      `error: lab "${lab.name}-b" was never finished, or is being made: take it down first (troupe lab down ${own.join(' ')})\n`,
+      `error: lab "${lab.name}-b" is incomplete or still being created: remove it first (troupe lab down ${own.join(' ')})\n`,
     ]);
   }
   // Its machines say where it is kept.

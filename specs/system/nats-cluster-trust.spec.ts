@@ -113,7 +113,7 @@ test('nobody gets in anywhere without a credential of this cluster, nor is a ser
     // The servers tell even a stranger of each other.
     await expect(connect(stranger, [url])).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
     await expect(connect(cluster.creds('admin'), [url], foreign)).rejects.toMatchObject({
-      message: expect.stringContaining('does not prove that it is the server of this cluster'),
+      message: expect.stringContaining('could not be verified as this cluster'),
     });
   }
 });

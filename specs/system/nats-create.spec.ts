@@ -135,7 +135,7 @@ async function readWithoutLeader(directory: string): Promise<string | undefined>
 
 test('machines join by tokens, and with one server lost pods start and credentials are taken back', async () => {
   // Only their own account is told how they sync, and can have a lost leader replaced at once.
-  expect(cluster.said).toMatch(/each write is kept by 3 servers, synced every 2 minutes/);
+  expect(cluster.said).toMatch(/each write is stored on 3 servers, synced every 2 minutes/);
   await joinAs('node', 'n2', '--runtime', 'simulated');
   const { server, user } = (await loadContext(placeOf(join(root, 'n2')).context))!;
   expect([server, user]).toEqual([HOSTS.map((host) => `tls://${host}:4222`).join(','), undefined]);

@@ -370,7 +370,7 @@ test('beyond loopback everything goes over TLS, for the cluster’s own authorit
     const wrong = newAuthority('another', clock.now(), 1_000_000).certificate;
     await expect(far.connect(creds, { ca: wrong })).rejects.toMatchObject({
       code: 'UNAUTHORIZED',
-      message: expect.stringContaining('does not prove that it is the server of this cluster'),
+      message: expect.stringContaining('could not be verified as this cluster'),
     });
     await expect(startNatsServer({ directory: far.directory, host: address })).rejects.toMatchObject({
       code: 'SETUP',

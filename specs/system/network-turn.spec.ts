@@ -24,7 +24,7 @@ test('a turn lapses, and nobody waits longer than it may', async () => {
   const trace = { log: (_level: string, text: string) => void warned.push(text) } as typeof silentTrace;
   const held = await takeTurn(shared);
   (await takeTurn({ ...shared, trace, waitMs: 100 })).end();
-  expect(warned).toEqual(['the range of pods is chosen without a turn']);
+  expect(warned).toEqual(['allocating the pod CIDR without the machine-wide lock']);
   held.end();
   await takeTurn({ ...shared, holdMs: 100 });
   (await takeTurn({ ...shared, trace })).end();

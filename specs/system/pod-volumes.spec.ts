@@ -388,7 +388,7 @@ test('a container cannot lead its next mount out of a volume', async () => {
     );
   expect(stateOf(pod, 'ok')!.terminated!.message).toBe('inside\n');
   expect(stateOf(pod, 'up')!.waiting!.message).toBe(
-    'failed to prepare subPath for volumeMount "d" of container "up": subPath "up/etc" is not within the volume: a link leads out of it',
+    'failed to prepare subPath for volumeMount "d" of container "up": subPath "up/etc" is not within the volume: a symlink points outside it',
   );
   await gone('escape');
   expect(await readFile(path.join(hostFolder, 'precious'), 'utf8')).toBe('hands off');

@@ -103,7 +103,7 @@ test(
       const { socket } = containerd;
       void endStrayShims({ runtime, socket, clock, signal: ending.signal, log, lookMs: 100 });
       expect(await ended).toBe('SIGKILL');
-      expect(said).toEqual([`shim ${stray.pid} serves no sandbox any more: it is ended`]);
+      expect(said).toEqual([`terminating shim ${stray.pid}, which no longer has a sandbox`]);
       expect(shimsOf(socket)).toEqual(serving);
       expect(commandLine(pid)).not.toEqual([]);
     } finally {
@@ -205,7 +205,7 @@ test(
       await writeFile(path.join(real.containerdDirectory, 'state'), '');
       await expect(real.revive()).rejects.toMatchObject({
         code: 'SETUP',
-        message: expect.stringMatching(/^containerd ended at once\. Its last words, from .*not a directory/s),
+        message: expect.stringMatching(/^containerd exited immediately\. Last lines of .*not a directory/s),
       });
     } finally {
       expect(await real.remove()).toEqual([]);

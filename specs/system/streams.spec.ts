@@ -281,7 +281,7 @@ test('with the agent killed in the middle, the client says so and ends', async (
   await until('the log is followed', () => /serving/.test(logs.said) || undefined);
   const former = await cluster.kill('node');
   expect([await command.code, await logs.code]).toEqual([1, 1]);
-  const text = /^error: the node of the pod does not answer any more: nothing was heard of it for \d+ ms\n$/;
+  const text = /^error: the node of the pod stopped responding: no message for \d+ ms\n$/;
   expect(command.err).toMatch(text);
   expect(logs.err).toMatch(text);
   await cluster.restarted('node', former);

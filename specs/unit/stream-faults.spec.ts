@@ -112,7 +112,7 @@ test('when nothing comes through any more each side gives up after fifteen secon
   expect([near.signal.aborted, far.signal.aborted]).toEqual([false, false]);
   await clock.advance(5_001);
   await expect(near.done).rejects.toMatchObject({
-    message: expect.stringContaining('does not answer any more'),
+    message: expect.stringContaining('stopped responding'),
   });
   await expect(far.done).rejects.toMatchObject({ code: 'STREAM_BROKEN' });
   expect(clock.armed).toBe(0);

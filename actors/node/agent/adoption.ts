@@ -45,7 +45,7 @@ export async function remembered(node: NodeScope): Promise<Remembered> {
 export async function adoptAll(node: NodeScope, roster: Roster): Promise<number> {
   await node.storage.open();
   const { kept, broken } = await readAllKept(node.files);
-  for (const name of broken) node.trace.log('warn', 'a pod file cannot be read and is left alone', { name });
+  for (const name of broken) node.trace.log('warn', 'skipping an unreadable pod file', { name });
   const all = await remembered(node);
   await Promise.all(
     kept.map(async (one) => roster.adopt(one, await foundPod(node, all, one.pod.metadata.uid!))),

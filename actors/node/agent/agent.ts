@@ -228,7 +228,7 @@ class RunningAgent implements Agent {
       (error: unknown) => {
         this.isNotReady(error);
         if (!this.ending.signal.aborted)
-          this.scope.trace.log('error', 'the agent did not start', { error: String(error) });
+          this.scope.trace.log('error', 'failed to start the agent', { error: String(error) });
       },
     );
   }
@@ -246,7 +246,7 @@ class RunningAgent implements Agent {
       orphans.look(all);
       strays.look(all).catch((error: unknown) => {
         if (!this.ending.signal.aborted)
-          scope.trace.log('warn', 'a stray container was not removed', { error: String(error) });
+          scope.trace.log('warn', 'failed to remove an orphaned container', { error: String(error) });
       });
     };
     void listen({ node: scope, runtime, roster, onListed });

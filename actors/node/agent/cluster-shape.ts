@@ -27,7 +27,7 @@ export async function clusterShape(
     try {
       const answer = answerOf(await question(subject, EMPTY, asked)) as ClusterShape;
       if (Number.isSafeInteger(answer?.shards) && answer.shards > 0) return answer;
-      throw new TroupeError('INTERNAL', `cluster "${cluster}" does not say how many shards it has`);
+      throw new TroupeError('INTERNAL', `cluster "${cluster}" did not report its shard count`);
     } catch (error) {
       if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
     }

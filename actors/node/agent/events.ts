@@ -23,7 +23,7 @@ function read<A>(codec: t.Type<A, unknown, unknown>, value: unknown): A {
     .map(({ key }) => key)
     .filter(Boolean)
     .join('.');
-  throw new TroupeError('BAD_REQUEST', `the message is not a ${codec.name}: look at "${path}"`);
+  throw new TroupeError('BAD_REQUEST', `the message is not a ${codec.name}: invalid field "${path}"`);
 }
 
 function checkUid(uid: unknown): void {
@@ -75,7 +75,7 @@ export function readRun(value: unknown): { pod: Pod; fence: number } {
   }
   const containers = containersOf(pod.spec);
   if (containers.length === 0 || !containers.every(({ name }) => /^[a-z0-9-]+$/.test(name))) {
-    throw new TroupeError('BAD_REQUEST', 'spec.containers: must hold containers with DNS labels as names');
+    throw new TroupeError('BAD_REQUEST', 'spec.containers: must list containers whose names are DNS labels');
   }
   return { pod, fence: run.fence };
 }

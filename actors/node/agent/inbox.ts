@@ -38,7 +38,7 @@ export function answer(options: InboxOptions, message: Message): void {
     return;
   }
   if (own !== undefined && meant < own) {
-    const why = `node "${options.node}" is another machine by now: its epoch is ${own}, not ${meant}`;
+    const why = `node "${options.node}" is now registered by another machine: its epoch is ${own}, not ${meant}`;
     respondError(message, new TroupeError('UNAVAILABLE', why));
     return;
   }
@@ -68,7 +68,7 @@ async function perform(options: InboxOptions, verb: string, message: Message): P
     default: {
       const answered = options.storage.answer(verb, body);
       if (answered) return answered;
-      throw new TroupeError('UNSUPPORTED', `a node has no verb "${verb}"`);
+      throw new TroupeError('UNSUPPORTED', `unknown node verb "${verb}"`);
     }
   }
 }

@@ -52,7 +52,7 @@ export async function joinedWorld(options: JoiningOptions): Promise<JoinedWorld 
   const podNetwork = podNetworkOf(shape);
   const refused = asking.then(async (answer = shape) => {
     const changed = (what: string) => new TroupeError('CONFLICT', `cluster "${cluster}" has ${what}`);
-    if (answer.shards !== shards) throw changed(`${answer.shards} shards by now, not ${shards}`);
+    if (answer.shards !== shards) throw changed(`${answer.shards} shards now, not ${shards}`);
     if (podNetworkOf(answer) !== podNetwork)
       throw changed(`the pod network ${podNetworkOf(answer)}, not ${podNetwork}`);
     return new Promise<never>(() => {});

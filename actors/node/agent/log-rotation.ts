@@ -96,7 +96,8 @@ export class LogRotation {
           await this.lookAt(worker, unit);
         } catch (error) {
           const fields = { pod: worker.uid, container: unit.name, error: String(error) };
-          if (!this.node.signal.aborted) this.node.trace.log('warn', 'a log was not rotated', fields);
+          if (!this.node.signal.aborted)
+            this.node.trace.log('warn', 'failed to rotate a container log', fields);
         }
         if (this.node.signal.aborted) return;
       }

@@ -95,11 +95,10 @@ export class Membership {
     } else {
       // Of another boot or machine: it would not count even if it stayed in the file.
       await this.remember({ epoch: undefined }).catch((error) =>
-        scope.trace.log('warn', 'the place of the node was not noted', { error: String(error) }),
+        scope.trace.log('warn', "failed to save the node's registration", { error: String(error) }),
       );
     }
-    if (podCIDR === undefined)
-      registration.trouble('KubeletNotReady', 'the node has no range of pod addresses yet');
+    if (podCIDR === undefined) registration.trouble('KubeletNotReady', 'the node has no pod CIDR yet');
     else this.opening = this.open(podCIDR);
     this.opening.catch(() => {});
     this.described = this.describeRuntime();
@@ -130,7 +129,7 @@ export class Membership {
       } catch (error) {
         // A disk that is full, say. An agent that is being stopped has nothing more to say.
         if (!signal.aborted)
-          trace.log('warn', 'the place of the node is unsure', { node, error: String(error) });
+          trace.log('warn', "failed to confirm the node's registration", { node, error: String(error) });
       }
       await clock.sleep(backOff(attempt++, limits.repeatFirstMs, limits.repeatMostMs), signal);
     }
@@ -158,14 +157,14 @@ export class Membership {
       const { granted, epoch, holder } = ((await wire.tell(id, claim)) ?? {}) as Partial<NodeClaimAnswer>;
       if (granted === false) {
         const fields = { node: scope.node, holder };
-        scope.trace.log('error', 'another machine holds the name of this node', fields);
+        scope.trace.log('error', 'another machine is registered under this node name', fields);
         return 'taken';
       }
       await this.hold(epoch);
       return 'held';
     } catch (error) {
       if (hasCode(error, 'NOT_FOUND')) return 'absent';
-      scope.trace.log('debug', 'the name of the node was not claimed', { error: String(error) });
+      scope.trace.log('debug', 'failed to register the node name', { error: String(error) });
       return 'unknown';
     }
   }
@@ -201,7 +200,7 @@ export class Membership {
       this.onJoined();
     } catch (error) {
       if (signal.aborted) return;
-      trace.log('error', 'the node cannot take pods', { node, error: String(error) });
+      trace.log('error', 'the node cannot accept pods', { node, error: String(error) });
       this.onFailed(error);
       await clock.sleep(scope.limits.repeatMostMs, signal);
       this.isJoined = false;
@@ -223,7 +222,7 @@ export class Membership {
     this.options.onChange(false);
     await adopted();
     if (roster.size === 0) return;
-    scope.trace.log('error', 'the pods here end, since another machine is the node now', {
+    scope.trace.log('error', 'terminating local pods: another machine has replaced this node', {
       pods: roster.size,
     });
     await roster.removeAll();
@@ -234,7 +233,9 @@ export class Membership {
     const { scope, roster, adopted } = this.options;
     const { clock, signal, trace, node } = scope;
     if (!this.isHeld) return;
-    trace.log('warn', 'the Node object was deleted: it is made again when its pods are gone', { node });
+    trace.log('warn', 'the Node object was deleted: it will be re-created after its pods terminate', {
+      node,
+    });
     this.isLeaving = true;
     await this.retire();
     await adopted();
@@ -276,7 +277,7 @@ export class Membership {
         containerRuntimeVersion: `${version.runtimeName}://${version.runtimeVersion}`,
       });
     } catch (error) {
-      scope.trace.log('debug', 'the runtime does not say its version', { error: String(error) });
+      scope.trace.log('debug', 'failed to get the runtime version', { error: String(error) });
     }
   }
 

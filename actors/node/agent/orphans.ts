@@ -52,7 +52,7 @@ export class Orphans {
     this.clear()
       .catch((error: unknown) => {
         if (!this.node.signal.aborted)
-          this.node.trace.log('warn', 'orphans not removed', { error: String(error) });
+          this.node.trace.log('warn', 'failed to remove orphaned pods', { error: String(error) });
       })
       .finally(() => {
         this.isUnderWay = false;
@@ -79,7 +79,7 @@ export class Orphans {
       const { uid = '', name, namespace = 'default' } = pod.metadata;
       const hasEnded = pod.status?.phase === 'Succeeded' || pod.status?.phase === 'Failed';
       if (hasEnded || this.roster.worker(uid)) continue;
-      this.node.trace.log('info', 'a pod that belongs here is missing', { uid });
+      this.node.trace.log('info', 'a pod bound to this node is missing', { uid });
       await this.tellGone({ plural: 'pods', namespace, name }, uid);
     }
   }
@@ -129,7 +129,7 @@ export class Orphans {
     const pods = new Map<string, Pod>();
     for (let mark: string | undefined; ; ) {
       const page = (await this.wire.ask('list', id, undefined, { fieldSelector, continue: mark })) as PodList;
-      if (!Array.isArray(page.items)) throw new Error('the answer is no list');
+      if (!Array.isArray(page.items)) throw new Error('the response is not a list');
       for (const pod of page.items) pods.set(pod.metadata.uid ?? '', pod);
       mark = page.metadata?.continue;
       if (mark === undefined) return pods;
@@ -148,7 +148,7 @@ export class Orphans {
   private async remove(uid: string, all: Remembered): Promise<void> {
     const { runtime, trace, cgroups, cgroupRoot, volumes, storage } = this.node;
     if (this.roster.worker(uid)) return;
-    trace.log('info', 'a pod that does not belong here is removed', { uid });
+    trace.log('info', 'removing a pod that is not bound to this node', { uid });
     for (const { id } of all.containers.get(uid) ?? []) await runtime.call((one) => one.removeContainer(id));
     for (const { id } of all.sandboxes.get(uid) ?? []) {
       await runtime.call((one) => one.stopPodSandbox(id));

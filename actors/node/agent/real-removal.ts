@@ -139,7 +139,7 @@ async function removeForeignPods(
       await runtime.removePodSandbox(id);
     }
   } catch (error) {
-    log?.(`the containerd at ${socket} does not remove the pods: ${(error as Error).message}`);
+    log?.(`containerd at ${socket} failed to remove the pods: ${(error as Error).message}`);
   } finally {
     runtime.close();
   }

@@ -207,7 +207,7 @@ async function leading(
 ) {
   const { rules, leader, isAsAsked } = await packetRules({ bridge, directory, podNetwork, ...proxy });
   const { clock, trace } = world;
-  trace.log(isAsAsked ? 'info' : 'warn', `Services are led by ${leader}`);
+  trace.log(isAsAsked ? 'info' : 'warn', `Services are proxied by ${leader}`);
   refuseWhereLeft({ directory: realNodePaths(directory).cni, bridge, clock, trace, signal }).catch((error) =>
     trace.log('warn', NOT_REFUSED, { error: String(error) }),
   );
@@ -295,7 +295,7 @@ async function keptContainerd(options: RealNodeOptions, signal: AbortSignal): Pr
       await current.exited;
       if (signal.aborted) return;
       if (clock.monotonic() - since > MOST_RESTART_MS) failures = 0;
-      trace.log('error', 'containerd has ended unasked', { process: current.pid });
+      trace.log('error', 'containerd exited unexpectedly', { process: current.pid });
       await clock.sleep(backOff(failures, FIRST_RESTART_MS, MOST_RESTART_MS), signal);
       if (signal.aborted) return;
       const started = await start().catch((error: Error) => {

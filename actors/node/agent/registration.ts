@@ -56,12 +56,8 @@ const UNKNOWN_MACHINE: NodeInfo = {
 
 /** What a machine may fail to do for Services, by the condition that says so: why it does, and that it does not. */
 const SERVING = {
-  ServicesUnavailable: ['RulesRefused', 'RulesKept', 'packets of Services are led'],
-  [NO_BALANCING]: [
-    'AddressesRefused',
-    'AddressesKept',
-    'the node can answer for addresses of load balancers',
-  ],
+  ServicesUnavailable: ['RulesRefused', 'RulesKept', 'the Service proxy is ready'],
+  [NO_BALANCING]: ['AddressesRefused', 'AddressesKept', 'the node can announce load balancer IPs'],
 } as const;
 export type ServingCondition = keyof typeof SERVING;
 
@@ -93,7 +89,7 @@ export class Registration {
 
   /** Applies the node's object; resolves when it is stored. */
   async register(): Promise<Node> {
-    return this.repeat('the node was not registered', () => this.apply());
+    return this.repeat('failed to register the node', () => this.apply());
   }
 
   /** Resolves to the range that the cluster gives this node. */
@@ -102,7 +98,7 @@ export class Registration {
     let object = registered;
     for (let attempt = 0; !object.spec?.podCIDR; attempt += 1) {
       await clock.sleep(backOff(attempt, FIRST_LOOK_MS, MOST_LOOK_MS), signal);
-      object = await this.repeat('the node was not read', async () => {
+      object = await this.repeat('failed to read the Node object', async () => {
         const answer = await wire.ask('get', { plural: 'nodes', namespace: '', name: node });
         return answer as Node;
       });
@@ -193,7 +189,7 @@ export class Registration {
       await wire.tell(id, { type: 'node.described', ...about });
     } catch (error) {
       if (hasCode(error, 'NOT_FOUND')) onAbsent();
-      trace.log('debug', 'description not acknowledged', { node, error: String(error) });
+      trace.log('debug', 'node status not acknowledged', { node, error: String(error) });
       throw error;
     }
   }

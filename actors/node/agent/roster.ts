@@ -235,7 +235,7 @@ export class Roster {
       ?.worker.forget()
       .catch((error: unknown) => {
         // Whoever comes anew finds that the pod is to end, and tells once more that it has.
-        trace.log('warn', 'the file of a pod that is gone is left', { pod: uid, error: String(error) });
+        trace.log('warn', 'failed to remove the file of a deleted pod', { pod: uid, error: String(error) });
       });
     this.forget(uid);
   }

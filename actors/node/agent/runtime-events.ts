@@ -29,7 +29,7 @@ export async function listen(options: ListenOptions): Promise<void> {
         owner?.sandboxExited(event.id);
       }
     } catch (error) {
-      node.trace.log('warn', 'events of the runtime ended', { error: String(error) });
+      node.trace.log('warn', 'the runtime event stream closed', { error: String(error) });
     }
     await node.clock.sleep(node.limits.runtimeFirstMs, node.signal);
   }
@@ -58,7 +58,8 @@ class Lists {
     const { clock, limits, signal, trace } = this.options.node;
     if (signal.aborted) return;
     compare(this.options).catch((error: unknown) => {
-      if (!signal.aborted) trace.log('warn', 'the runtime was not listed', { error: String(error) });
+      if (!signal.aborted)
+        trace.log('warn', "failed to list the runtime's containers", { error: String(error) });
     });
     this.next = clock.after(waitMs, () => this.look(Math.min(2 * waitMs, limits.relistMs)));
   }

@@ -55,7 +55,8 @@ export class StorageWatch {
 
   private failed(error: unknown, pod?: string): void {
     const { signal, trace } = this.node;
-    if (!signal.aborted) trace.log('warn', 'local storage was not measured', { pod, error: String(error) });
+    if (!signal.aborted)
+      trace.log('warn', 'failed to measure local storage usage', { pod, error: String(error) });
   }
 }
 

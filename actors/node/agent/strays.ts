@@ -29,7 +29,7 @@ export class Strays {
     this.suspected = unexplained;
     const certain = [...unexplained].filter(([, since]) => now - since >= limits.relistMs);
     for (const [id] of certain) {
-      trace.log('info', 'a container that no record explains is removed', { id });
+      trace.log('info', 'removing an orphaned container', { id });
       await runtime.call((one) => one.removeContainer(id));
     }
   }

@@ -69,7 +69,7 @@ export class Wire {
     const { requestMs: timeoutMs } = this.limits;
     const message = await question(subject, data, { bus, clock, timeoutMs, headers, againMs });
     if (message.headers[HEADER.serviceErrorCode] === '503' && message.data.length === 0) {
-      throw new TroupeError('UNAVAILABLE', `${subject}: nobody answers`);
+      throw new TroupeError('UNAVAILABLE', `${subject}: no responders`);
     }
     try {
       return answerOf(message);

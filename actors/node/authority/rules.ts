@@ -84,18 +84,18 @@ export function nodeRules({ view, bucket }: { view: View; bucket: Bucket }): Nod
     },
     mayTell(node, id, event, epoch) {
       const isSaid = TOLD_BY_NODES[id.plural]?.includes(event.type) ?? false;
-      if (!isSaid) throw forbidden(id, `node "${node}" is not allowed to say "${event.type}"`);
+      if (!isSaid) throw forbidden(id, `node "${node}" is not allowed to send "${event.type}"`);
       if (id.plural === 'nodes' && id.name !== node) throw notItsOwn(node, id);
       const named = (event as { node?: unknown }).node;
       if (id.plural !== 'nodes' && named !== node) {
-        throw forbidden(id, `node "${node}" is not allowed to speak as node ${JSON.stringify(named)}`);
+        throw forbidden(id, `node "${node}" is not allowed to act as node ${JSON.stringify(named)}`);
       }
       if (event.type !== 'node.claim') checkHolds(view, node, epoch);
       return event.type === 'volume.attach' ? checkAttach(node, id, event) : undefined;
     },
     async mayAnnounce(node, id, fact) {
       const isSaid = id.plural === 'pods' && ANNOUNCED_BY_NODES.includes(fact);
-      if (!isSaid) throw forbidden(id, `node "${node}" is not allowed to announce "${fact}"`);
+      if (!isSaid) throw forbidden(id, `node "${node}" is not allowed to publish "${fact}"`);
       if (!(await holds(() => bound.isBound(node, keyOf(id))))) throw forbidden(id, unrelated(node));
     },
   };
@@ -123,7 +123,7 @@ function isForDriver(view: View, claims: readonly string[], { namespace, name }:
 function checkHolds(view: View, node: string, epoch = 0): void {
   const newest = epochOf(view, node);
   if (newest === undefined || epoch >= newest) return;
-  const message = `node "${node}" is another machine by now: its epoch is ${newest}, not ${epoch}`;
+  const message = `node "${node}" is now registered by another machine: its epoch is ${newest}, not ${epoch}`;
   throw new TroupeError('NAME_TAKEN', message);
 }
 
@@ -175,5 +175,5 @@ function checkEvent(node: string, asked: Asked): void {
     reportingInstance?: unknown;
   };
   if (source?.host === node && reportingInstance === node) return;
-  throw forbidden(asked, `node "${node}" is not allowed to tell Events of another source`);
+  throw forbidden(asked, `node "${node}" is not allowed to record Events for another source`);
 }

@@ -61,11 +61,11 @@ describe('exec', () => {
       err: 'Error from server (NotFound): container not found ("a")\n',
     });
     rig.streams = async () => {
-      throw new TroupeError('STREAM_BROKEN', 'the node of the pod does not answer any more');
+      throw new TroupeError('STREAM_BROKEN', 'the node of the pod stopped responding');
     };
     expect(await rig.run('exec web -c a -- x')).toMatchObject({
       code: 1,
-      err: 'error: the node of the pod does not answer any more\n',
+      err: 'error: the node of the pod stopped responding\n',
     });
   });
 

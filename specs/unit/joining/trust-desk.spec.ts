@@ -138,5 +138,5 @@ test('what is sealed can be read by the one it is for, and by nobody else', () =
   const { text, by } = sealed('the keys', mine.publicKey);
   expect(text).not.toContain('keys');
   expect(mine.open(text, by)).toBe('the keys');
-  expect(() => newSealKey().open(text, by)).toThrow('what was sealed is not for this machine');
+  expect(() => newSealKey().open(text, by)).toThrow('the sealed data was not encrypted for this machine');
 });

@@ -63,11 +63,7 @@ test('three alike that sync each write leave nothing to warn of', () => {
 });
 
 test.each([
-  [
-    'missing',
-    3,
-    ['The system user is missing here: a lost leader of the NATS servers is replaced only after 4 to 9 s.'],
-  ],
+  ['missing', 3, ['No system user is configured: NATS leader failover takes 4 to 9 s.']],
   ['missing', 1, []],
   ['away', 3, []],
 ] as const)('a system user that is %s, with %i servers', (system, count, expected) => {
@@ -94,21 +90,21 @@ test('of servers that differ each is told, and the weakest counts', () => {
   const durability = told(servers, { objects: stream(3, 'file', ['c']), leases: stream(1, 'memory') });
   expect(durability).toMatchObject({ replicas: 3, away: ['c'], syncAlways: false });
   expect(durability.warnings).toEqual([
-    'NATS servers run different versions, and only what the oldest can do counts: "a" 2.9.10, "b" 2.12.1, "c" 2.12.1.',
-    'nats-server 2.9.10 should run alone: replicas can diverge before 2.11.',
-    'Bucket "leases" is kept by fewer servers than the others are.',
-    'NATS server "c" is away or behind: each write is kept by one server less.',
-    'On "a" writes reach the disk up to 2 minutes late: a power cut loses them. nats-server 2.9.10 cannot do better.',
-    'Of NATS "c" does not tell whether it syncs each write: set sync_interval: always.',
+    'NATS servers run different versions, so only the features of the oldest are used: "a" 2.9.10, "b" 2.12.1, "c" 2.12.1.',
+    'nats-server 2.9.10 should not be clustered: replicas can diverge before 2.11.',
+    'Bucket "leases" has fewer replicas than the other buckets.',
+    'NATS server "c" is offline or lagging: writes have one replica fewer.',
+    'On "a" writes reach the disk up to 2 minutes late: a power cut loses them. nats-server 2.9.10 cannot sync every write.',
+    'NATS server "c" does not report whether it syncs each write: set sync_interval: always.',
   ]);
 });
 
 test('one server: what its owner wrote into its configuration counts only where it does not tell itself', () => {
   const objects = { objects: stream(1, 'file') };
-  const alone = 'Each write is kept by one server only: losing its disk loses the cluster.';
+  const alone = 'Each write is stored on one server only: losing its disk loses the cluster.';
   expect(told([server('a', '2.12.1')], objects).warnings).toEqual([
     alone,
-    'The server does not tell whether it syncs each write: set sync_interval: always.',
+    'The server does not report whether it syncs each write: set sync_interval: always.',
   ]);
   expect(told([server('a', '2.12.1')], objects, true)).toMatchObject({ syncAlways: true, warnings: [alone] });
   expect(told([server('a', '2.12.1', false)], objects, true).warnings).toEqual([alone, LATE]);
@@ -118,10 +114,10 @@ test('is told in one sentence, and each server in one', () => {
   const servers = [server('a', '2.10.27'), server('b', '2.12.1')];
   const durability = { servers, buckets: [], replicas: 3, away: ['n2'], syncAlways: true, warnings: [] };
   expect(durabilityLine(durability)).toBe(
-    'each write is kept by 3 servers (1 away), synced at once (nats-server 2.10.27, 2.12.1)',
+    'each write is stored on 3 servers (1 unavailable), synced immediately (nats-server 2.10.27, 2.12.1)',
   );
   expect(durabilityLine({ ...durability, replicas: 1, away: [], syncAlways: undefined })).toBe(
-    'each write is kept by one server, synced when the server likes (nats-server 2.10.27, 2.12.1)',
+    'each write is stored on one server, sync interval unknown (nats-server 2.10.27, 2.12.1)',
   );
   expect(serverLine(server('a', '2.10.27', false))).toBe(
     '"a" runs nats-server 2.10.27, synced every 2 minutes',

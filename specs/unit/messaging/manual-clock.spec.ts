@@ -35,7 +35,7 @@ describe('manual clock', () => {
 
   test('until says why it gave up', async () => {
     const clock = new ManualClock();
-    await expect(clock.until(new Promise(() => {}))).rejects.toThrow('no timer is armed');
+    await expect(clock.until(new Promise(() => {}))).rejects.toThrow('no timer is scheduled');
     clock.after(1_000, () => {});
     await expect(clock.until(new Promise(() => {}), 500)).rejects.toThrow('within 500 ms');
     await expect(clock.until(Promise.reject(new Error('its own')))).rejects.toThrow('its own');

@@ -274,6 +274,6 @@ test('a receiver that throws fails loudly, or is told to the trace, and harms no
   await clock.advance(0);
   expect(seen).toEqual(['other']);
   expect(lines).toEqual([
-    ['error', 'a receiver of messages failed', { client: 'a', subject: 't', error: new Error('broken') }],
+    ['error', 'a message handler failed', { client: 'a', subject: 't', error: new Error('broken') }],
   ]);
 });

@@ -33,8 +33,8 @@ test('it goes on behind what was passed on, not behind what the bucket was said 
 
 test('a place that is kept no longer, or is of another bucket, is gone', () => {
   const place = placeOf(3);
-  expect(() => place.resume(stream(5, 9))).toThrow('revision 3 of bucket "b" is no longer kept');
+  expect(() => place.resume(stream(5, 9))).toThrow('revision 3 of bucket "b" is no longer retained');
   const other = placeOf();
   other.resume(stream(1, 9));
-  expect(() => other.resume(stream(1, 9, 'now'))).toThrow('bucket "b" was lost by the server and made anew');
+  expect(() => other.resume(stream(1, 9, 'now'))).toThrow('bucket "b" was lost by the server and re-created');
 });

@@ -225,7 +225,7 @@ test('a report comes from the node that its subject names, whatever it says and 
     gone: false,
   };
   const asOther = await tells('n1', pod('theirs'), lie, { [HEADER.from]: 'node/n2' });
-  expect(asOther.message).toBe('pods "theirs" is forbidden: node "n1" is not allowed to speak as node "n2"');
+  expect(asOther.message).toBe('pods "theirs" is forbidden: node "n1" is not allowed to act as node "n2"');
   // As itself it is heard, and told that the pod is not its own.
   expect(await tells('n1', pod('theirs'), { ...lie, node: 'n1' })).toMatchObject({
     accepted: false,
@@ -237,10 +237,10 @@ test('a report comes from the node that its subject names, whatever it says and 
 
 test.each([
   [nodeId('n2'), { type: 'node.described', status: {} }, 'node "n1" is not allowed to modify node "n2"'],
-  [nodeId('n1'), { type: 'node.silent' }, 'node "n1" is not allowed to say "node.silent"'],
-  [pod('mine'), { type: 'pod.granted', node: 'n1' }, 'node "n1" is not allowed to say "pod.granted"'],
-  [pod('mine'), { type: 'object.delete', body: {} }, 'node "n1" is not allowed to say "object.delete"'],
-  [secret('mine'), { type: 'object.patch', body: {} }, 'node "n1" is not allowed to say "object.patch"'],
+  [nodeId('n1'), { type: 'node.silent' }, 'node "n1" is not allowed to send "node.silent"'],
+  [pod('mine'), { type: 'pod.granted', node: 'n1' }, 'node "n1" is not allowed to send "pod.granted"'],
+  [pod('mine'), { type: 'object.delete', body: {} }, 'node "n1" is not allowed to send "object.delete"'],
+  [secret('mine'), { type: 'object.patch', body: {} }, 'node "n1" is not allowed to send "object.patch"'],
 ])('to %j a node may not say %j', async (id, event, message) => {
   const answer = await scene.tells('n1', id, event);
   expect(answer).toMatchObject({ code: 403, message: `${id.plural} "${id.name}" is forbidden: ${message}` });
@@ -257,7 +257,7 @@ test('an Event is told of its own source only, and never in the place of another
     count,
   });
   expect((await asks('n1', 'apply', id, event('n2', 1))).message).toBe(
-    'events "mine.1" is forbidden: node "n1" is not allowed to tell Events of another source',
+    'events "mine.1" is forbidden: node "n1" is not allowed to record Events for another source',
   );
   expect(await asks('n1', 'create', id, event('n1', 1))).toMatchObject({ kind: 'Event', count: 1 });
   expect((await asks('n1', 'create', id, event('n1', 3))).message).toBe('events "mine.1" already exists');

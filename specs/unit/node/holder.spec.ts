@@ -80,8 +80,7 @@ test('another machine is refused while the node is heard, and that is told once'
       type: 'Warning',
       reason: 'NodeNameConflict',
       message:
-        'another machine at 10.0.0.2 wants to be node n1 and is refused ' +
-        'while the one that is at 10.0.0.1 is heard: give it another name',
+        'another machine at 10.0.0.2 cannot register as node n1 while the current one at 10.0.0.1 is sending heartbeats: give it another name',
     },
   ]);
   expect(walk([claim('2', 6_000)], asked).changed).toBe(false);
@@ -96,7 +95,8 @@ test('when the former is silent another machine gets the name, with a higher epo
   expect(taken.value).toBe('silent');
   expect(notes(taken)[0]).toMatchObject({
     reason: 'NodeReplaced',
-    message: 'Node n1 is another machine now at 10.0.0.2; the former at 10.0.0.1 was not heard any more',
+    message:
+      'Node n1 was replaced by another machine at 10.0.0.2; the previous one at 10.0.0.1 stopped sending heartbeats',
   });
   expect(answer(taken, claim('1', 70_000))).toEqual({ granted: false, holder: '10.0.0.2' });
   // A host whose clock is behind does not make it smaller.

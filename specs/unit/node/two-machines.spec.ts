@@ -112,7 +112,9 @@ test.each([
   const answer = await world.clock.until(bus.request(subject, encode(report), { timeoutMs: 5_000, headers }));
   expect(JSON.parse(new TextDecoder().decode(answer.data))).toMatchObject({
     code: 409,
-    message: expect.stringMatching(/^node "n1" is another machine by now: its epoch is \d+, not [01]$/),
+    message: expect.stringMatching(
+      /^node "n1" is now registered by another machine: its epoch is \d+, not [01]$/,
+    ),
   });
   expect((await world.clock.until(client.get('pods', 'web'))).status).toMatchObject({ phase: 'Running' });
 });

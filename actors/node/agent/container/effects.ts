@@ -83,7 +83,7 @@ export async function performContainer(
       scope.ended(params.ok);
       return undefined;
     default:
-      throw new TroupeError('INTERNAL', `a container has no effect "${effect.type}"`);
+      throw new TroupeError('INTERNAL', `unknown container effect "${effect.type}"`);
   }
 }
 
@@ -178,7 +178,7 @@ function forget(node: NodeScope, id: string): void {
   node.runtime
     .call((runtime) => runtime.removeContainer(id))
     .catch((error: unknown) =>
-      node.trace.log('debug', 'old container not removed', { id, error: String(error) }),
+      node.trace.log('debug', 'failed to remove an old container', { id, error: String(error) }),
     );
 }
 

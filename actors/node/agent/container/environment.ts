@@ -160,8 +160,9 @@ function textOf(value: string, isBase64: boolean, place: string): string {
       ? new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(fromBase64(value))
       : value;
   } catch {
-    throw new ConfigProblem(`${place} cannot be a variable: it is not valid UTF-8`);
+    throw new ConfigProblem(`${place} cannot be an environment variable: it is not valid UTF-8`);
   }
-  if (text.includes('\0')) throw new ConfigProblem(`${place} cannot be a variable: it has a null byte`);
+  if (text.includes('\0'))
+    throw new ConfigProblem(`${place} cannot be an environment variable: it contains a null byte`);
   return text;
 }

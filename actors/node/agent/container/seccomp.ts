@@ -21,7 +21,7 @@ async function problemOf(files: Files, name: string): Promise<string | undefined
   try {
     content = await files.read(seccompPath(name));
   } catch (error) {
-    if (hasCode(error, 'BAD_REQUEST')) return "it leads out of the node's folder of profiles";
+    if (hasCode(error, 'BAD_REQUEST')) return "the path is outside the node's seccomp profile directory";
     return (error as Error).message;
   }
   if (content === undefined) return `no such file in ${files.absolute(seccompPath(''))}`;

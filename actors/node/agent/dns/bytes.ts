@@ -43,14 +43,14 @@ export function nameEnd(bytes: Uint8Array, start: number): number {
     if ((length & POINTER) !== 0) break;
     at += 1 + length;
   }
-  throw new Error('a name does not end');
+  throw new Error('truncated DNS name');
 }
 
 /** The place behind the only question. */
 export function questionEnd(bytes: Uint8Array): number {
-  if (viewOf(bytes).getUint16(COUNTS_AT) !== 1) throw new Error('it has not one question');
+  if (viewOf(bytes).getUint16(COUNTS_AT) !== 1) throw new Error('expected exactly one DNS question');
   const end = nameEnd(bytes, HEADER_BYTES) + 4;
-  if (end > bytes.length) throw new Error('the question does not end');
+  if (end > bytes.length) throw new Error('truncated DNS question');
   return end;
 }
 
@@ -61,7 +61,7 @@ export function* placesOf(bytes: Uint8Array): Generator<Place> {
     for (let left = view.getUint16(COUNTS_AT + 2 + 2 * section); left > 0; left -= 1) {
       const behind = nameEnd(bytes, start);
       const end = behind + 10 + view.getUint16(behind + 8);
-      if (end > bytes.length) throw new Error('a record does not end');
+      if (end > bytes.length) throw new Error('truncated DNS record');
       const type = view.getUint16(behind);
       yield { section, type, start, nameEnd: behind, ttlAt: behind + 4, dataAt: behind + 10, end };
       start = end;

@@ -31,7 +31,7 @@ export class NameDesk {
     try {
       return await this.answerTo(query, way);
     } catch (error) {
-      this.options.trace.log('error', 'a name could not be answered', { error: String(error) });
+      this.options.trace.log('error', 'failed to answer a DNS query', { error: String(error) });
       return writeAnswer(query, { rcode: RCODE.SERVFAIL }, way);
     }
   }

@@ -17,7 +17,7 @@ export class MemoryNameSockets implements NameSockets {
     const place = { address, port: port || this.nextPort++ };
     const key = keyOf(place);
     if (this.listening.has(key)) {
-      throw new TroupeError('SETUP', `cannot listen at ${key}: address already in use`);
+      throw new TroupeError('SETUP', `cannot listen on ${key}: address already in use`);
     }
     this.listening.set(key, answer);
     const close = async () => {
@@ -29,14 +29,14 @@ export class MemoryNameSockets implements NameSockets {
   async exchange({ server, bytes, way, timeoutMs, isAnswer }: Exchange): Promise<Uint8Array> {
     const key = keyOf(server);
     const answer = this.listening.get(key);
-    if (!answer) throw new TroupeError('UNAVAILABLE', `the name server ${key} is not reached: refused`);
+    if (!answer) throw new TroupeError('UNAVAILABLE', `the name server ${key} is unreachable: refused`);
     const over = new AbortController();
     const late = this.clock.sleep(timeoutMs, over.signal).then(() => undefined);
     try {
       const message = await Promise.race([answer(bytes.slice(), way), late]);
       if (message && isAnswer(message)) return message.slice();
       await late;
-      throw new TroupeError('TIMEOUT', `the name server ${key} does not answer`);
+      throw new TroupeError('TIMEOUT', `the name server ${key} is not responding`);
     } finally {
       over.abort();
     }

@@ -83,7 +83,7 @@ export class NameServer {
       if (!this.isWanted(address)) await listener.close();
       else this.listener = listener;
       this.told = '';
-      trace.log('debug', 'names are served', { address });
+      trace.log('debug', 'serving cluster DNS', { address });
       return true;
     } catch (error) {
       this.tell((error as Error).message);
@@ -98,7 +98,7 @@ export class NameServer {
 
   private tell(why: string): void {
     const { node, note, trace } = this.scope;
-    const message = `Cannot serve names to pods: ${why}`;
+    const message = `Cannot serve cluster DNS: ${why}`;
     if (this.told === message) return;
     this.told = message;
     note(nodeReference(node), { type: 'Warning', reason: 'NameServerFailed', message });

@@ -41,7 +41,7 @@ export class RealNameSockets implements NameSockets {
     } catch (cause) {
       await close();
       const where = `${place.address}:${place.port}`;
-      throw new TroupeError('SETUP', `cannot listen at ${where}: ${(cause as Error).message}`, { cause });
+      throw new TroupeError('SETUP', `cannot listen on ${where}: ${(cause as Error).message}`, { cause });
     }
   }
 
@@ -87,10 +87,10 @@ export class RealNameSockets implements NameSockets {
     try {
       return await new Promise<Uint8Array>((resolve, reject) => {
         late = this.clock.after(timeoutMs, () =>
-          reject(new TroupeError('TIMEOUT', `${name} does not answer`)),
+          reject(new TroupeError('TIMEOUT', `${name} is not responding`)),
         );
         end = begin(resolve, (cause) =>
-          reject(new TroupeError('UNAVAILABLE', `${name} is not reached: ${cause.message}`, { cause })),
+          reject(new TroupeError('UNAVAILABLE', `${name} is unreachable: ${cause.message}`, { cause })),
         );
       });
     } finally {

@@ -163,7 +163,7 @@ class RealFiles implements Files {
 }
 
 function notOurs(path: string): TroupeError {
-  return new TroupeError('BAD_REQUEST', `"${path}" leads out of the agent's directory`);
+  return new TroupeError('BAD_REQUEST', `"${path}" resolves outside the agent's directory`);
 }
 
 function codeOf(error: unknown): string | undefined {

@@ -98,7 +98,7 @@ export class HealthChecks {
     if (this.told === failure) return;
     this.told = failure;
     if (failure === '') return;
-    const message = `Load balancers cannot ask about Services: ${failure}`;
+    const message = `Cannot serve load balancer health checks: ${failure}`;
     note(nodeReference(node), { type: 'Warning', reason: 'HealthPortFailed', message });
     trace.log('warn', message, { node });
   }

@@ -7,7 +7,7 @@ export class MemoryHealthDoors implements HealthDoors {
 
   async open(port: number, answer: () => HealthAnswer) {
     if (this.doors.has(port))
-      throw new TroupeError('SETUP', `cannot listen at port ${port}: address already in use`);
+      throw new TroupeError('SETUP', `cannot listen on port ${port}: address already in use`);
     this.doors.set(port, answer);
     return {
       close: async () => {

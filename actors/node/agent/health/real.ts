@@ -22,7 +22,7 @@ export const realHealthDoors: HealthDoors = {
       });
     }).catch((cause: NodeJS.ErrnoException) => {
       const why = cause.code === 'EADDRINUSE' ? 'address already in use' : cause.message;
-      throw new TroupeError('SETUP', `cannot listen at port ${port}: ${why}`, { cause });
+      throw new TroupeError('SETUP', `cannot listen on port ${port}: ${why}`, { cause });
     });
     // What goes wrong with one connection ends that one.
     server.on('error', () => {});

@@ -31,7 +31,7 @@ export class ImageCollector {
   async run(): Promise<void> {
     const { clock, signal, limits, trace } = this.options.node;
     await this.oneAtATime(() => this.look()).catch((error: unknown) =>
-      trace.log('warn', 'the images were not listed', { error: String(error) }),
+      trace.log('warn', 'failed to list images', { error: String(error) }),
     );
     while (!signal.aborted) {
       await clock.sleep(limits.imageCollectionMs, signal);
@@ -78,7 +78,7 @@ export class ImageCollector {
   private async space(): Promise<DiskSpace> {
     const { node, disk } = this.options;
     const [filesystem] = await node.runtime.call((runtime) => runtime.imageFsInfo());
-    if (!filesystem) throw new Error('the runtime names no file system for images');
+    if (!filesystem) throw new Error('the runtime reports no image filesystem');
     const space = await disk.space(filesystem.mountpoint);
     if (space.capacityBytes > 0) return space;
     const message = `invalid capacity ${space.capacityBytes} on image filesystem`;
@@ -105,7 +105,7 @@ export class ImageCollector {
         this.options.onRemoved();
         node.trace.log('info', 'unused image removed', { image: image.tags[0] ?? image.id });
       } catch (error) {
-        node.trace.log('warn', 'image not removed', { image: image.id, error: String(error) });
+        node.trace.log('warn', 'failed to remove an image', { image: image.id, error: String(error) });
       }
     }
     return freed;

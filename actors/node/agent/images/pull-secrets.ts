@@ -36,7 +36,7 @@ async function read(node: NodeScope, namespace: string, name: string): Promise<K
   try {
     return await node.references.get({ plural: 'secrets', namespace, name });
   } catch (error) {
-    node.trace.log('warn', 'pull secret not read', { namespace, name, error: String(error) });
+    node.trace.log('warn', 'failed to read an image pull secret', { namespace, name, error: String(error) });
     return undefined;
   }
 }

@@ -72,7 +72,7 @@ export class ImagePuller {
     if (this.waiting.length >= pullsWaiting) {
       throw new TroupeError(
         'TOO_MANY_REQUESTS',
-        `${pullsWaiting} images wait to be pulled on this node already`,
+        `${pullsWaiting} image pulls are already queued on this node`,
       );
     }
     const listeners = new Set<(progress: PullProgress) => void>();

@@ -39,7 +39,7 @@ export class ImageReport {
     while (!signal.aborted) {
       this.isDue = false;
       await this.look().catch((error: unknown) =>
-        trace.log('debug', 'the images were not listed', { error: String(error) }),
+        trace.log('debug', 'failed to list images', { error: String(error) }),
       );
       await this.pause(limits.imagesReportMs);
       // What comes and goes together is told together.

@@ -99,7 +99,8 @@ function checkBridge(bridge: string): void {
   if (/^[a-z][a-z0-9-]*$/.test(bridge) && bridge.length <= INTERFACE_NAME_BYTES) return;
   throw new TroupeError(
     'SETUP',
-    `${JSON.stringify(bridge)} cannot name a bridge: up to ${INTERFACE_NAME_BYTES} of a-z, 0-9 and '-'.`,
+    `${JSON.stringify(bridge)} is not a valid bridge name: use up to ` +
+      `${INTERFACE_NAME_BYTES} characters from a-z, 0-9 and '-'.`,
   );
 }
 

@@ -72,7 +72,7 @@ export async function refuseWhereLeft(options: LeftAddressesOptions): Promise<vo
   watcher?.close();
 }
 
-export const NOT_REFUSED = 'addresses that pods have left are not refused';
+export const NOT_REFUSED = 'failed to install reject rules for released pod IPs';
 
 /** Undefined where too much is watched already. */
 function watched(folder: string, onChange: () => void): FSWatcher | undefined {

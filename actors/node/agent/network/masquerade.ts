@@ -34,7 +34,7 @@ export class Masquerade {
     const text = masqueradeTable({ bridge: this.bridge, podCIDR, podNetwork: this.podNetwork });
     const { exitCode, stderr } = await this.run('nft', ['-f', '-'], text);
     if (exitCode !== 0) {
-      throw new TroupeError('SETUP', `nftables cannot translate the pods' addresses: ${stderr.trim()}`);
+      throw new TroupeError('SETUP', `failed to set up pod masquerading in nftables: ${stderr.trim()}`);
     }
     this.known = { podCIDR, listing: await this.listing() };
   }

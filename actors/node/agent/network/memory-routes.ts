@@ -22,7 +22,7 @@ export class MemoryPodRoutes implements PodRoutes {
       how === 'vxlan' || this.near.some((segment) => contains(segment, `${via}/32`));
     this.kept = routes.filter(isPossible);
     const wrong = routes.find((route) => !isPossible(route));
-    if (wrong) throw new TroupeError('SETUP', `${wrong.via} is not on a segment of this machine`);
+    if (wrong) throw new TroupeError('SETUP', `${wrong.via} is not on a subnet of this machine`);
   }
 
   async foreign(ranges: readonly string[]): Promise<string[]> {

@@ -142,7 +142,7 @@ export class Peers {
     const nodes: Node[] = [];
     for (let mark: string | undefined; ; ) {
       const page = (await this.options.wire.ask('list', id, undefined, { continue: mark })) as NodeList;
-      if (!Array.isArray(page.items)) throw new Error('the answer is no list');
+      if (!Array.isArray(page.items)) throw new Error('the response is not a list');
       nodes.push(...page.items);
       mark = page.metadata?.continue;
       if (mark === undefined) return nodes;
@@ -158,15 +158,15 @@ export class Peers {
       const wanted = routesWanted(nodes, { node, address, segments, podNetwork: routes.podNetwork });
       await routes.keep(this.own, wanted);
       const foreign = await routes.foreign(wanted.map(({ podCIDR }) => podCIDR));
-      if (foreign.length > 0) problems.push(`packets take foreign routes: ${foreign.join(', ')}`);
+      if (foreign.length > 0) problems.push(`conflicting routes take precedence: ${foreign.join(', ')}`);
     } catch (error) {
       this.tell([(error as Error).message]);
       throw error;
     }
     const present = nodes.filter((one) => !isLost(one));
     const same = doubles(present, { node, address }).sort().join(', ');
-    const how = 'give each machine its own with --node-ip';
-    if (same) problems.push(`the address of this node, ${address}, is also that of ${same}: ${how}`);
+    const how = 'give each machine a unique address with --node-ip';
+    if (same) problems.push(`this node's address, ${address}, is also used by ${same}: ${how}`);
     this.tell(problems);
   }
 

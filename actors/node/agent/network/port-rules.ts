@@ -15,7 +15,8 @@ export async function removePortRules(network: string): Promise<void> {
       ...ours.map(deletion),
       ...new Set(chains.flatMap((chain) => [`-F ${chain}`, `-X ${chain}`])),
     ]);
-    if (failure !== undefined) throw new TroupeError('SETUP', `the rules of ${network} stay: ${failure}`);
+    if (failure !== undefined)
+      throw new TroupeError('SETUP', `failed to remove the rules of ${network}: ${failure}`);
   }
   await removeSharedChains();
 }

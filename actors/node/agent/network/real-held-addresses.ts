@@ -64,7 +64,7 @@ export class RealHeldAddresses implements HeldAddresses {
 
   private async uplink(): Promise<Uplink> {
     const uplink = await this.routes.uplink();
-    if (!uplink) throw new TroupeError('SETUP', 'no link bears the address of this machine');
+    if (!uplink) throw new TroupeError('SETUP', "no network interface has this machine's address");
     return uplink;
   }
 
@@ -77,7 +77,7 @@ export class RealHeldAddresses implements HeldAddresses {
     // Where there is no nft there is nothing to take away.
     if (exitCode === 0 || (exitCode === 127 && held.length === 0)) return;
     const why = refusalIn(stderr, exitCode);
-    throw new TroupeError('SETUP', `nftables does not guard addresses of load balancers: ${why}`);
+    throw new TroupeError('SETUP', `failed to install nftables filters for load balancer IPs: ${why}`);
   }
 
   private async list(): Promise<Address[]> {

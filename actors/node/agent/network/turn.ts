@@ -37,7 +37,7 @@ export async function takeTurn(options: TurnOptions): Promise<Turn> {
       };
     }
     if (problem?.code !== 'EADDRINUSE' || clock.monotonic() >= until) {
-      trace.log('warn', 'the range of pods is chosen without a turn', { why: problem?.message });
+      trace.log('warn', 'allocating the pod CIDR without the machine-wide lock', { why: problem?.message });
       return { end() {} };
     }
     await clock.sleep(LOOK_MS);

@@ -37,7 +37,7 @@ export async function performPod(effect: Effect, worker: PodWorker): Promise<Any
     case 'remove':
       return remove(worker);
     default:
-      throw new TroupeError('INTERNAL', `a pod has no effect "${effect.type}"`);
+      throw new TroupeError('INTERNAL', `unknown pod effect "${effect.type}"`);
   }
 }
 
@@ -140,7 +140,10 @@ async function release(worker: PodWorker, sandboxId: string | undefined): Promis
       await worker.volumes.release();
       return undefined;
     } catch (error) {
-      trace.log('warn', 'an ended pod was not released', { pod: worker.uid, error: String(error) });
+      trace.log('warn', 'failed to release the resources of a terminated pod', {
+        pod: worker.uid,
+        error: String(error),
+      });
       await clock.sleep(backOff(attempt, limits.repeatFirstMs, limits.repeatMostMs), worker.signal);
     }
   }

@@ -236,7 +236,7 @@ export class PodWorker implements UnitsHome {
     this.file
       .takeHealth(name, health)
       .catch((error: unknown) =>
-        this.node.trace.log('warn', 'health was not kept', { pod: this.uid, error: String(error) }),
+        this.node.trace.log('warn', 'failed to save probe results', { pod: this.uid, error: String(error) }),
       );
   }
 

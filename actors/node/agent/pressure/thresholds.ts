@@ -79,7 +79,7 @@ export function quantityOf(resource: string, amount: number): string {
 export function thresholdsOf(text: string): readonly Threshold[] {
   const given = text.split(',').map((part) => thresholdOf(part.trim()));
   const named = new Set(given.map(({ signal }) => signal));
-  if (named.size < given.length) throw new Error(`${JSON.stringify(text)} names a signal twice`);
+  if (named.size < given.length) throw new Error(`${JSON.stringify(text)} lists an eviction signal twice`);
   return [...given, ...THRESHOLDS.filter(({ signal }) => !named.has(signal))];
 }
 
@@ -91,7 +91,7 @@ function thresholdOf(text: string): Threshold {
   const percent = /^(\d{1,2}(\.\d+)?|100)%$/.exec(value)?.[1];
   if (percent !== undefined) return { signal: signal as Signal, percent: Number(percent) };
   if (!parseQuantity(value).ok || bytesOf(value) < 0) {
-    throw new Error(`${JSON.stringify(value)} is neither an amount nor a percentage`);
+    throw new Error(`${JSON.stringify(value)} is neither a quantity nor a percentage`);
   }
   return { signal: signal as Signal, amount: bytesOf(value) };
 }

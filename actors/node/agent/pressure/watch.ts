@@ -39,7 +39,7 @@ export class PressureWatch {
     const { clock, limits, signal, trace } = this.options.node;
     while (!signal.aborted) {
       await this.look().catch((error: unknown) => {
-        if (!signal.aborted) trace.log('warn', 'the machine was not measured', { error: String(error) });
+        if (!signal.aborted) trace.log('warn', 'failed to collect node stats', { error: String(error) });
       });
       await clock.sleep(limits.pressureLookMs, signal);
     }
@@ -128,7 +128,7 @@ export class PressureWatch {
         shares.push(shareOf(worker, 'ephemeral-storage', used, more));
       } catch (error) {
         // One that cannot be measured must not keep the others here.
-        this.options.node.trace.log('warn', 'a pod was not measured', {
+        this.options.node.trace.log('warn', 'failed to collect pod stats', {
           pod: worker.uid,
           error: String(error),
         });

@@ -57,7 +57,7 @@ function call(
   });
   stream.on('data', (piece: Buffer) => {
     size += piece.length;
-    if (size > LONGEST_ANSWER_BYTES) end({ failure: GRPC_FAILURES.other('the answer is too long') });
+    if (size > LONGEST_ANSWER_BYTES) end({ failure: GRPC_FAILURES.other('the response is too large') });
     else pieces.push(piece);
   });
   stream.on('end', () => {

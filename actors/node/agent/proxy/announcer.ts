@@ -115,7 +115,7 @@ export class Announcer {
 
   private fail({ message }: Error): void {
     const { trace, limits } = this.options.scope;
-    trace.log('warn', 'addresses of load balancers are not answered for', { error: message });
+    trace.log('warn', 'failed to announce load balancer IPs', { error: message });
     this.failures += 1;
     if (this.failures >= limits.addressAttempts) this.tell(message);
   }
@@ -130,7 +130,7 @@ export class Announcer {
     if (before !== undefined) return;
     for (const [key, ips] of this.given) {
       const { name, namespace = 'default', uid = '' } = services.service(key)!.metadata;
-      const message = `Node ${node} cannot answer for ${ips.join(', ')}: ${trouble}`;
+      const message = `Node ${node} cannot announce ${ips.join(', ')}: ${trouble}`;
       const about = { kind: 'Service', apiVersion: 'v1', namespace, name, uid };
       note(about, { type: 'Warning', reason: 'AddressNotAnnounced', message });
     }

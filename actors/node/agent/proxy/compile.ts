@@ -37,7 +37,7 @@ export function routesOf(
   const routes = (spec.ports ?? []).flatMap((port): PortRoute[] => {
     const { protocol = 'TCP' } = port;
     if (protocol !== 'TCP' && protocol !== 'UDP') {
-      problems.push(`spec.ports: port ${port.port}/${protocol} is not led to any pod: not supported`);
+      problems.push(`spec.ports: port ${port.port}/${protocol} is not routed to any pod: not supported`);
       return [];
     }
     if (!isPort(port.port)) return [];

@@ -93,7 +93,10 @@ export class Drain {
     // What this node has not heard either, such as of endpoints that nobody keeps, is no silence of the others.
     const isSilence = !open.has(node) && withinMs >= limits.drainMs;
     if (isSilence) for (const other of open) this.silent.add(other);
-    trace.log('warn', 'a pod ends while packets may still be led to it', { pod: uid, by: [...open].join() });
+    trace.log('warn', 'terminating a pod that may still receive Service traffic', {
+      pod: uid,
+      by: [...open].join(),
+    });
     return true;
   }
 

@@ -34,7 +34,7 @@ export class OwnZone {
       onChange(zone);
     } catch (error) {
       // The cluster will tell.
-      trace.log('debug', 'the zone of the node is not read', { error: String(error) });
+      trace.log('debug', "failed to read the node's zone", { error: String(error) });
     }
   }
 
@@ -46,7 +46,7 @@ export class OwnZone {
     files
       .write(FILE, encode({ zone }))
       .catch((error: unknown) =>
-        trace.log('warn', 'the zone of the node is not kept', { error: String(error) }),
+        trace.log('warn', "failed to save the node's zone", { error: String(error) }),
       );
   }
 }

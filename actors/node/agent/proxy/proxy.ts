@@ -143,10 +143,7 @@ export class ServiceProxy {
     this.lookedMs = clock.monotonic() - since;
     if (isIntact) return;
     this.isToWrite = true;
-    this.say(
-      'ServiceRulesRestored',
-      'The rules for packets of pods and Services were changed by others: they are put back',
-    );
+    this.say('ServiceRulesRestored', 'Restoring pod and Service network rules that another program changed');
   }
 
   private async write(): Promise<void> {
@@ -163,7 +160,7 @@ export class ServiceProxy {
     if (this.trouble === trouble || this.options.scope.signal.aborted) return;
     this.trouble = trouble;
     this.options.onTrouble(trouble);
-    if (trouble !== undefined) this.say('ServiceRulesFailed', `Cannot lead packets of Services: ${trouble}`);
+    if (trouble !== undefined) this.say('ServiceRulesFailed', `Cannot proxy Services: ${trouble}`);
   }
 
   private say(reason: string, message: string): void {

@@ -69,7 +69,7 @@ async function removePods(paths: ContainerdPaths, { clock, log }: RemovalOptions
       runtime.close();
     }
   } catch (error) {
-    log?.(`pods are removed by force, since containerd does not do it: ${(error as Error).message}`);
+    log?.(`force-removing pods that containerd failed to remove: ${(error as Error).message}`);
   }
   return groups;
 }

@@ -97,10 +97,10 @@ export async function startContainerd(options: ContainerdOptions): Promise<Conta
   const running = await runningContainerd(paths);
   if (running !== undefined) {
     if (await answersWithin(paths, options.clock, () => isContainerd(running, paths.config))) {
-      options.log?.(`adopted the containerd that runs as process ${running}`);
+      options.log?.(`adopted the running containerd (process ${running})`);
       return adopted(paths, running, options.clock);
     }
-    options.log?.(`containerd, process ${running}, does not answer: it is started anew`);
+    options.log?.(`containerd (process ${running}) is not responding: restarting it`);
     await endProcess(paths, running, options.clock);
   }
   await writeConfig(paths, options);
@@ -143,11 +143,13 @@ export async function launchContainerd(
     const text = await lastLines(paths.log);
     if (isAlive) await endProcess(paths, pid, clock);
     throw setup(
-      `containerd ${isAlive ? `did not answer within ${READY_WITHIN_MS / 1_000} s` : 'ended at once'}`,
-      `Its last words, from ${paths.log}:\n${text}`,
+      `containerd ${isAlive ? `did not respond within ${READY_WITHIN_MS / 1_000} s` : 'exited immediately'}`,
+      `Last lines of ${paths.log}:\n${text}`,
     );
   }
-  log?.(`started containerd as process ${pid}${shim === undefined ? '' : ' beside its living containers'}`);
+  log?.(
+    `started containerd as process ${pid}${shim === undefined ? '' : ' with its containers still running'}`,
+  );
   return handleOf(paths, pid, clock, { adopted: false, exited, release: () => {} });
 }
 
@@ -235,7 +237,10 @@ async function writeMirrors(
   await mkdir(paths.mirrors, { recursive: true, mode: 0o700 });
   for (const [registry, url] of Object.entries(mirrors)) {
     if (!/^[\w.:-]+$/.test(registry) || registry.startsWith('.')) {
-      throw setup(`${JSON.stringify(registry)} is no registry's name`, 'Give a host, such as docker.io.');
+      throw setup(
+        `${JSON.stringify(registry)} is not a valid registry name`,
+        'Give a host, such as docker.io.',
+      );
     }
     const folder = path.join(paths.mirrors, registry);
     await mkdir(folder, { mode: 0o700 });

@@ -117,7 +117,7 @@ function sharesOf(weight: number): number {
 function checkUnneeded(controller: Controller, bounds: CgroupBounds): void {
   const asked = { cpu: bounds.cpuQuotaMicros, memory: bounds.memoryBytes, pids: bounds.processes };
   if (asked[controller] === undefined) return;
-  throw new TroupeError('SETUP', `this machine has no control groups for ${controller}`);
+  throw new TroupeError('SETUP', `this machine has no ${controller} cgroup controller`);
 }
 
 async function put(file: string, value: string | number): Promise<void> {

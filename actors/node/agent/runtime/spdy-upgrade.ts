@@ -38,7 +38,7 @@ export function upgrade(url: string, protocol: string, signal?: AbortSignal): Pr
       answer.on('error', (error) => fail(error.message));
       answer.on('end', () => fail(`${answer.statusCode} ${text.trim().slice(0, LONGEST_ANSWER)}`));
     });
-    asked.on('timeout', () => asked.destroy(new Error(`no answer within ${UPGRADE_WITHIN_MS} ms`)));
+    asked.on('timeout', () => asked.destroy(new Error(`no response within ${UPGRADE_WITHIN_MS} ms`)));
     asked.on('error', (error) => fail(error.message));
     asked.end();
   });

@@ -30,7 +30,7 @@ export async function endStrayShims(options: StrayShimsOptions): Promise<void> {
     const names = new Set(sandboxes.map(({ id }) => id));
     const strays = before.filter((pid) => !names.has(shimTask(pid) ?? ''));
     for (const pid of strays.filter((one) => suspected.has(one))) {
-      log(`shim ${pid} serves no sandbox any more: it is ended`);
+      log(`terminating shim ${pid}, which no longer has a sandbox`);
       for (const each of withDescendants([pid])) signalProcess(each, 'SIGKILL');
     }
     suspected = new Set(strays);

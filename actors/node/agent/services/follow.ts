@@ -173,7 +173,7 @@ export class FollowedServices implements ServiceView {
     try {
       await files.write(KEPT_FILE, encode(kept));
     } catch (error) {
-      world.trace.log('warn', 'what is known of Services is not kept', { error: String(error) });
+      world.trace.log('warn', 'failed to save the Service cache', { error: String(error) });
     }
   }
 
@@ -188,7 +188,7 @@ export class FollowedServices implements ServiceView {
       this.knows();
     } catch (error) {
       // The cluster will tell.
-      this.options.world.trace.log('debug', 'what was known of Services is not read', {
+      this.options.world.trace.log('debug', 'failed to read the Service cache', {
         error: String(error),
       });
     }

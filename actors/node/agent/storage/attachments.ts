@@ -52,7 +52,7 @@ export class Attachments {
   async open(): Promise<void> {
     const { files, trace } = this.options;
     const { kept, broken } = await readKeptVolumes(files);
-    for (const name of broken) trace.log('warn', 'a volume file cannot be read and is left alone', { name });
+    for (const name of broken) trace.log('warn', 'skipping an unreadable volume file', { name });
     for (const one of kept) {
       this.volumes.set(one.volume.name, one);
       const over = one.uses.filter(({ isOver }) => isOver).map(({ uid }) => uid);
@@ -165,7 +165,7 @@ export class Attachments {
     const { lostMachines: takenFrom = [] } = answer;
     if (takenFrom.length === 0) return undefined;
     const take = () => machine.takeFrom(takenFrom, volume);
-    await this.steps.take(volume.name, 'taking from lost machines', take);
+    await this.steps.take(volume.name, 'force-detaching', take);
     await wire.tell(idOf(volume.name), { ...asked, takenFrom });
     return undefined;
   }
@@ -195,7 +195,7 @@ export class Attachments {
       });
       return true;
     } catch (error) {
-      trace.log('debug', 'a volume was not given back yet', { volume: name, error: String(error) });
+      trace.log('debug', 'failed to release a volume', { volume: name, error: String(error) });
       return false;
     }
   }

@@ -75,7 +75,10 @@ export class StorageDesk {
     const { clock, limits } = this.options;
     const before = this.begun.get(what);
     if (!before && this.begun.size >= limits.storageOrders) {
-      throw new TroupeError('TOO_MANY_REQUESTS', `${this.begun.size} volumes are being made or changed here`);
+      throw new TroupeError(
+        'TOO_MANY_REQUESTS',
+        `${this.begun.size} volume operations are already in progress on this node`,
+      );
     }
     const done = before ?? work().catch(refused);
     this.begun.set(what, done);

@@ -133,7 +133,7 @@ export class MemoryStorage implements Storage {
   private placeOf({ local, hostPath }: MachineVolume['source']): string {
     const path = (local ?? hostPath)?.path;
     if (typeof path === 'string') return path;
-    throw new VolumeProblem('this node acts its volumes and has only those of the types local and hostPath');
+    throw new VolumeProblem('this node simulates volumes and supports only the types local and hostPath');
   }
 }
 

@@ -15,7 +15,7 @@ export async function prepareDevice(path: string, fsType: string, isReadOnly: bo
   const probe = ['--probe', '--match-tag', 'TYPE', '--match-tag', 'PTTYPE', path];
   const { exitCode, stderr } = await runProgram('blkid', probe);
   if (exitCode !== 0 && exitCode !== NOTHING_FOUND) {
-    const trouble = stderr.trim() || `blkid has exit code ${exitCode}`;
+    const trouble = stderr.trim() || `blkid exited with code ${exitCode}`;
     throw new VolumeProblem(`failed to get disk format of disk ${path}: ${trouble}`);
   }
   const device = await openAlone(path);
@@ -50,7 +50,7 @@ async function mustBeBlank(device: FileHandle, path: string): Promise<void> {
   for (const position of [0, sizeBytes - length]) {
     const { bytesRead, buffer } = await device.read(Buffer.alloc(length), 0, length, position);
     if (bytesRead === length && buffer.equals(zeros)) continue;
-    const advice = `it gets one when its first and last ${LOOKED_AT_MIB} MiB are zeros`;
+    const advice = `it is formatted only if its first and last ${LOOKED_AT_MIB} MiB are zeros`;
     throw new VolumeProblem(`disk ${path} has no file system, but is not empty; ${advice}`);
   }
 }

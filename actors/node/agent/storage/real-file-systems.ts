@@ -22,11 +22,11 @@ const MAKERS: Readonly<Record<string, readonly string[]>> = {
 /** Errors: VolumeProblem for what this machine cannot make, or not of this size. */
 export async function format(path: string, fsType: string): Promise<void> {
   const options = MAKERS[fsType];
-  if (!options) throw new VolumeProblem(`${fsType}: no such file system can be made here`);
+  if (!options) throw new VolumeProblem(`${fsType}: this node cannot create that file system type`);
   const program = `mkfs.${fsType}`;
   const { exitCode, stderr } = await runProgram(program, [...options, path], undefined, FORMAT_WITHIN_MS);
   if (exitCode === 0) return;
-  if (exitCode === NOT_FOUND) throw new VolumeProblem(`this machine has no ${program}`);
+  if (exitCode === NOT_FOUND) throw new VolumeProblem(`${program} is not installed on this machine`);
   // A size that is too small is said in the first line, and how to call the program after it.
   throw new VolumeProblem(`${program} failed: ${stderr.trim().split('\n')[0] || `exit code ${exitCode}`}`);
 }
@@ -41,7 +41,7 @@ export async function checkFiles(path: string): Promise<void> {
   // 1: it was mended.
   if (exitCode > 1) {
     const trouble = (stderr || stdout).trim();
-    throw new VolumeProblem(`e2fsck finds errors in ${path} that it does not mend: ${trouble}`);
+    throw new VolumeProblem(`e2fsck found errors in ${path} that it could not repair: ${trouble}`);
   }
   if (isShort) await succeed('resize2fs', [path]);
 }

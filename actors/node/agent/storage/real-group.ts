@@ -23,5 +23,5 @@ export async function shareWith(group: number, directory: string, isKept: boolea
     undefined,
     WITHIN_MS,
   );
-  if (exitCode !== 0) throw new Error(`the volume was not given to group ${group}: ${stderr.trim()}`);
+  if (exitCode !== 0) throw new Error(`failed to change the volume's group to ${group}: ${stderr.trim()}`);
 }

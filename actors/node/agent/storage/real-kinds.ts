@@ -77,7 +77,7 @@ export const nfsKind: VolumeKind = {
     await mountAt(staged, ['-t', 'nfs', ...optionsOf(options), `${server}:${path}`]).catch((error: Error) => {
       if (!NO_CLIENT.test(error.message)) throw error;
       throw new VolumeProblem(
-        `${error.message}; this machine has no NFS client: nfs-common, or the kernel's part`,
+        `${error.message}; this machine has no NFS client: it needs nfs-common and kernel NFS support`,
       );
     });
   },
@@ -115,7 +115,7 @@ async function makeOf(volume: MachineVolume): Promise<'place' | 'device' | 'imag
   if (found.isDirectory() || (type !== undefined && !volume.isBlock)) return 'place';
   if (found.isBlockDevice()) return 'device';
   if (found.isFile()) return 'image';
-  throw new VolumeProblem(`path "${path}" is no directory, block device or image`);
+  throw new VolumeProblem(`path "${path}" is not a directory, block device or image`);
 }
 
 const optionsOf = (options: readonly string[]) => (options.length === 0 ? [] : ['-o', options.join(',')]);

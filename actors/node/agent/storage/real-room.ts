@@ -24,7 +24,7 @@ export function promiseRoom(path: string, sizeBytes: number): void {
   const wantedBytes = Math.max(found.size, sizeBytes) - takenBytes(found);
   if (leftBytes < wantedBytes) {
     throw new VolumeProblem(
-      `the disk has ${Math.max(0, leftBytes)} bytes left, ${wantedBytes} are asked for`,
+      `the disk has ${Math.max(0, leftBytes)} bytes free, but ${wantedBytes} were requested`,
     );
   }
   if (found.size < sizeBytes) truncateSync(path, sizeBytes);
@@ -46,7 +46,7 @@ export async function takeRoom(path: string): Promise<void> {
   const args = ['--length', String(size), path];
   const { exitCode, stderr } = await runProgram('fallocate', args, undefined, TAKE_WITHIN_MS);
   if (exitCode === 0 || /not supported/i.test(stderr)) return;
-  throw new VolumeProblem(`the disk does not have the ${size} bytes that are asked for: ${stderr.trim()}`);
+  throw new VolumeProblem(`the disk cannot allocate the requested ${size} bytes: ${stderr.trim()}`);
 }
 
 /** Takes again what was given back, if the disk has it still. What the image holds can be used in any case. */

@@ -237,7 +237,7 @@ class RealStorage implements Storage {
 
   private pathOf({ name, provisioner }: { name: string; provisioner: string }): string {
     checkPath(name);
-    if (name.includes('/')) throw new VolumeProblem(`${name} is no name of a volume`);
+    if (name.includes('/')) throw new VolumeProblem(`${name} is not a valid volume name`);
     return join(this.directory, provisioner === LOOP ? `loop/${name}` : `local-path/${name}`);
   }
 }

@@ -13,7 +13,7 @@ const MANY_NODES = ['ReadOnlyMany', 'ReadWriteMany'];
 /** Throws INVALID for what its provisioner does not give. */
 export function checkOrder(order: Provision): void {
   const { provisioner, parameters, volumeMode, accessModes, sizeBytes, mountOptions = [] } = order;
-  if (order.from) throw invalid(`dataSource: ${provisioner} makes empty volumes only`);
+  if (order.from) throw invalid(`dataSource: ${provisioner} provisions only empty volumes`);
   const known = PARAMETERS[provisioner] ?? [];
   const strange = Object.keys(parameters).find((name) => !known.includes(name));
   if (strange !== undefined) throw invalid(`parameters.${strange}: ${provisioner} has no such parameter`);
@@ -23,7 +23,9 @@ export function checkOrder(order: Provision): void {
     throw invalid(`parameters.fsType: Unsupported value: "${fsType}": supported values: ${supported}`);
   }
   if (volumeMode === 'Block' && provisioner === LOCAL_PATH) {
-    throw invalid(`volumeMode: Unsupported value: "Block": ${LOCAL_PATH} makes directories; use ${LOOP}`);
+    throw invalid(
+      `volumeMode: Unsupported value: "Block": ${LOCAL_PATH} provisions directories; use ${LOOP}`,
+    );
   }
   if (mountOptions.length > 0 && provisioner === LOCAL_PATH) {
     const has = `StorageClass has mount options [${mountOptions.join(' ')}]`;
@@ -31,7 +33,7 @@ export function checkOrder(order: Provision): void {
   }
   const far = accessModes.find((mode) => MANY_NODES.includes(mode));
   if (far !== undefined) {
-    throw invalid(`accessModes: Unsupported value: "${far}": the volume lies on one node`);
+    throw invalid(`accessModes: Unsupported value: "${far}": the volume is local to one node`);
   }
   if (!Number.isSafeInteger(sizeBytes) || sizeBytes <= 0)
     throw invalid('sizeBytes: must be greater than zero');

@@ -50,7 +50,7 @@ export class Steps {
     const late = new Promise<never>((_, reject) => {
       timer = this.clock.after(this.withinMs, () => {
         const duration = durationText(this.clock.monotonic() - since);
-        reject(new Error(`${what} volume "${volume}" has not ended after ${duration}`));
+        reject(new Error(`${what} volume "${volume}" timed out after ${duration}`));
       });
     });
     try {

@@ -33,6 +33,6 @@ export async function takeOffVolumes({
   };
   const outcomes = await Promise.allSettled(kept.map(takeOff));
   for (const outcome of outcomes) {
-    if (outcome.status === 'rejected') log?.(`a volume is not taken off in good order: ${outcome.reason}`);
+    if (outcome.status === 'rejected') log?.(`failed to unmount a volume cleanly: ${outcome.reason}`);
   }
 }

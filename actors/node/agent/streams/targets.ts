@@ -50,13 +50,13 @@ function isHere(worker: PodWorker): boolean {
 /** Why the container does not run any more; undefined while it does. */
 export function endOfContainer(worker: PodWorker, container: string, id: string): string | undefined {
   if (liveId(worker, container) === id) return undefined;
-  return endOfPod(worker) ?? `container "${container}" of pod "${worker.pod.metadata.name}" has ended`;
+  return endOfPod(worker) ?? `container "${container}" of pod "${worker.pod.metadata.name}" has terminated`;
 }
 
 /** Why the pod has no network any more; undefined while it has. */
 export function endOfSandbox(worker: PodWorker, id: string): string | undefined {
   if (isHere(worker) && worker.state.context.sandbox?.id === id) return undefined;
-  return endOfPod(worker) ?? `the network of pod "${worker.pod.metadata.name}" has ended`;
+  return endOfPod(worker) ?? `the network of pod "${worker.pod.metadata.name}" was torn down`;
 }
 
 function endOfPod(worker: PodWorker): string | undefined {

@@ -7,17 +7,17 @@ type Asked = Pick<PodRequest | PodMessage, 'host' | 'port' | 'timeoutMs' | 'most
 const placeOf = ({ host, port }: Asked) => `${host}:${port}`;
 
 export function unreachable(asked: Asked, why: string): TroupeError {
-  return new TroupeError('UNAVAILABLE', `the pod at ${placeOf(asked)} cannot be asked: ${why}`);
+  return new TroupeError('UNAVAILABLE', `the request to the pod at ${placeOf(asked)} failed: ${why}`);
 }
 
 export function late(asked: Asked): TroupeError {
   return new TroupeError(
     'TIMEOUT',
-    `the pod at ${placeOf(asked)} did not answer within ${asked.timeoutMs} ms`,
+    `the pod at ${placeOf(asked)} did not respond within ${asked.timeoutMs} ms`,
   );
 }
 
 export function tooLarge(asked: Asked): TroupeError {
-  const text = `the answer of the pod at ${placeOf(asked)} has more than ${asked.mostBytes} bytes`;
+  const text = `the response from the pod at ${placeOf(asked)} exceeds ${asked.mostBytes} bytes`;
   return new TroupeError('TOO_LARGE', text);
 }

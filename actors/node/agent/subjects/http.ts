@@ -22,7 +22,7 @@ export function requestOf(
   if (!/^[A-Z]{1,16}$/.test(method)) throw wrong(HEADER.method, method, 'must be a method such as GET');
   const path = headers[HEADER.path] ?? pathOf(subject.slice(root.length));
   if (!/^\/[\x21-\x7e]{0,4096}$/.test(path)) {
-    throw wrong(HEADER.path, path.slice(0, 128), "must begin with '/' and hold no blanks");
+    throw wrong(HEADER.path, path.slice(0, 128), "must begin with '/' and contain no whitespace");
   }
   return { method, path, headers: passed(headers), body: data };
 }
@@ -60,7 +60,7 @@ function passed(headers: Headers): Record<string, string> {
 export function answerHeaders({ status, headers }: PodAnswer): Headers {
   const said: Record<string, string> = { ...passed(headers), [HEADER.status]: String(status) };
   if (status < 400) return said;
-  const error = `the pod answered ${status}`;
+  const error = `the pod responded with ${status}`;
   return {
     ...said,
     ...errorHeaders(new TroupeError('RUNTIME', error)),

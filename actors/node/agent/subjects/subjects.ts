@@ -86,13 +86,16 @@ export class ServiceSubjects {
     let isCounted = false;
     try {
       if (this.underWay >= limits.subjectRequests) {
-        const text = `node ${this.options.node} answers ${limits.subjectRequests} requests already`;
+        const text = `node ${this.options.node} already has ${limits.subjectRequests} requests in flight`;
         throw new TroupeError('TOO_MANY_REQUESTS', text);
       }
       this.underWay += 1;
       isCounted = true;
       if (addressOf(served.uid) !== served.host) {
-        throw new TroupeError('UNAVAILABLE', `pod "${served.pod}" is not here with ${served.host}`);
+        throw new TroupeError(
+          'UNAVAILABLE',
+          `pod "${served.pod}" is not running on this node at ${served.host}`,
+        );
       }
       const mostBytes = bus.maxPayloadBytes - MOST_HEADER_BYTES - 1_024;
       const place = { host: served.host, port: served.port, timeoutMs: this.timeoutOf(message), mostBytes };
@@ -107,7 +110,7 @@ export class ServiceSubjects {
       try {
         respondError(message, asTroupeError(error));
       } catch (cause) {
-        trace.log('warn', 'a request of a Service was not answered', { error: String(cause) });
+        trace.log('warn', 'failed to reply to a Service request', { error: String(cause) });
       }
     } finally {
       if (isCounted) this.underWay -= 1;

@@ -93,7 +93,7 @@ export class MemoryVolumes implements Volumes {
   async bind(source: string, subPath: string, target: string): Promise<string> {
     const place = this.absolute(target);
     const leaving = () =>
-      new VolumeProblem(`subPath "${subPath}" is not within the volume: a link leads out of it`);
+      new VolumeProblem(`subPath "${subPath}" is not within the volume: a symlink points outside it`);
     const found = this.tree.within(source, partsOf(subPath), leaving);
     this.tree.unmount(place);
     this.tree.put(place, { kind: 'directory', mode: 0o700, group: 0 });
@@ -111,7 +111,7 @@ export class MemoryVolumes implements Volumes {
     if (!found && type === 'FileOrCreate') {
       const folder = path.slice(0, path.lastIndexOf('/'));
       if (folder !== '' && !this.tree.at(folder)) {
-        throw new VolumeProblem(`hostPath cannot be made: ${path}: ENOENT`);
+        throw new VolumeProblem(`cannot create hostPath: ${path}: ENOENT`);
       }
       this.tree.put(path, fileOf(new Uint8Array(0), 0o644));
       return;

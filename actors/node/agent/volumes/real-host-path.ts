@@ -38,7 +38,7 @@ async function makeDirectory(path: string): Promise<void> {
     await mkdir(path, { recursive: true, mode: DIRECTORY_MODE });
     await chmod(path, DIRECTORY_MODE);
   } catch (error) {
-    throw new VolumeProblem(`hostPath cannot be made: ${path}: ${(error as NodeJS.ErrnoException).code}`);
+    throw new VolumeProblem(`cannot create hostPath: ${path}: ${(error as NodeJS.ErrnoException).code}`);
   }
 }
 
@@ -48,6 +48,6 @@ async function makeFile(path: string): Promise<void> {
     const file = await open(path, 'a', FILE_MODE);
     await file.close();
   } catch (error) {
-    throw new VolumeProblem(`hostPath cannot be made: ${path}: ${(error as NodeJS.ErrnoException).code}`);
+    throw new VolumeProblem(`cannot create hostPath: ${path}: ${(error as NodeJS.ErrnoException).code}`);
   }
 }

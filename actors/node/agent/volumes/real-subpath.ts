@@ -64,7 +64,7 @@ class Walk {
     this.links += 1;
     // Somebody who puts something else there between the two looks gets it looked at the next time.
     const target = await readlink(here).catch(() => {
-      throw new VolumeProblem(`subPath "${this.subPath}" changed while it was looked at`);
+      throw new VolumeProblem(`subPath "${this.subPath}" changed while it was being resolved`);
     });
     if (target.startsWith('/') || this.links > MOST_LINKS) throw this.escape();
     return target.split('/');
@@ -75,7 +75,8 @@ class Walk {
       return await open(path, FLAGS);
     } catch (error) {
       const { code } = error as NodeJS.ErrnoException;
-      if (code === 'ENOTDIR') throw new VolumeProblem(`subPath "${this.subPath}" leads through a file`);
+      if (code === 'ENOTDIR')
+        throw new VolumeProblem(`subPath "${this.subPath}" has a component that is not a directory`);
       if (code !== 'ENOENT') throw error;
     }
     const { mode, uid, gid } = await this.way.at(-1)!.stat();
@@ -105,7 +106,9 @@ class Walk {
   }
 
   private escape(): VolumeProblem {
-    return new VolumeProblem(`subPath "${this.subPath}" is not within the volume: a link leads out of it`);
+    return new VolumeProblem(
+      `subPath "${this.subPath}" is not within the volume: a symlink points outside it`,
+    );
   }
 
   /** Hands over what was found. */

@@ -142,7 +142,7 @@ class RealVolumes implements Volumes {
       const got = await stat(place);
       if (got.ino !== wanted.ino || got.dev !== wanted.dev) {
         await unmountAll(place);
-        throw new VolumeProblem(`subPath "${subPath}" changed while it was mounted`);
+        throw new VolumeProblem(`subPath "${subPath}" changed while it was being mounted`);
       }
       return place;
     } finally {
@@ -191,8 +191,8 @@ class RealVolumes implements Volumes {
   private mustBeSeen(): void {
     if (this.isSeen) return;
     throw new VolumeProblem(
-      `the container runtime has mounts of its own and does not see those below ${this.root}: ` +
-        'start it in a mount namespace to which they propagate',
+      `the container runtime cannot see mounts under ${this.root}: start it ` +
+        'in a mount namespace to which they propagate',
     );
   }
 

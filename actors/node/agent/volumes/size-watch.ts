@@ -34,7 +34,7 @@ export async function watchSizes(pod: Pod, watch: SizeWatch): Promise<void> {
       return;
     } catch (error) {
       const fields = { pod: pod.metadata.uid, error: String(error) };
-      if (!isOver()) node.trace.log('warn', 'volumes were not measured', fields);
+      if (!isOver()) node.trace.log('warn', 'failed to measure volume usage', fields);
     }
   }
 }

@@ -264,7 +264,7 @@ test('an unmount that hangs is told, and the pod is gone when it has ended', asy
   await clock.until(host.stop(pod, 0));
   await clock.advance(40_000);
   expect(noted('FailedUnmount')[0]).toBe(
-    'UnmountVolume.TearDown failed: unpublishing volume "pvc-1" has not ended after 30s',
+    'UnmountVolume.TearDown failed: unpublishing volume "pvc-1" timed out after 30s',
   );
   expect(host.lastOf('web').gone).toBe(false);
   answer();

@@ -86,7 +86,7 @@ test('a driver that makes an empty volume instead has it taken back', async () =
   });
   const volumes = new CsiVolumes(() => driver, new DriverSecrets());
   await expect(volumes.provision({ ...PROVISION, from: { snapshotHandle: 'h' } })).rejects.toThrow(
-    'createVolume: volume content source missing: the driver made an empty volume',
+    'createVolume: volume content source missing: the driver created an empty volume',
   );
   expect(deleted).toEqual(['pvc']);
 });
@@ -111,5 +111,5 @@ test('parameters of the cluster are not for the driver; an answer without a snap
   expect(heard).toEqual([
     { name: 's', sourceVolumeId: 'v', parameters: { tier: 'cold' }, secrets: { password: 'p' } },
   ]);
-  await expect(takeSnapshot(driver, order)).rejects.toThrow('the driver answers without a snapshot');
+  await expect(takeSnapshot(driver, order)).rejects.toThrow('the driver returned no snapshot');
 });

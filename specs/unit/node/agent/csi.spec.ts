@@ -251,7 +251,7 @@ test('a volume that is too small is removed again, and one without a name is ask
   );
   expect(told()).toEqual(['createVolume correct-horse', 'deleteVolume correct-horse']);
   created = undefined;
-  const nameless = { code: 'INTERNAL', message: 'createVolume: the driver names no volume' };
+  const nameless = { code: 'INTERNAL', message: 'createVolume: the driver returned no volume ID' };
   await expect(volumes.provision(order)).rejects.toMatchObject(nameless);
 });
 

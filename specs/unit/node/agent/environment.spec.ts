@@ -254,11 +254,11 @@ test.each([
   ],
   [
     { env: named({ A: from({ secretKeyRef: { name: 'here', key: 'bytes' } }) }) },
-    'key bytes in Secret default/here cannot be a variable: it is not valid UTF-8',
+    'key bytes in Secret default/here cannot be an environment variable: it is not valid UTF-8',
   ],
   [
     { env: named({ A: from({ secretKeyRef: { name: 'here', key: 'null' } }) }) },
-    'key null in Secret default/here cannot be a variable: it has a null byte',
+    'key null in Secret default/here cannot be an environment variable: it contains a null byte',
   ],
 ])('what is missing keeps the container waiting (%#)', async (container, message) => {
   await scene.put('ConfigMap', 'here', {});

@@ -71,7 +71,7 @@ test('a cluster that is another than it was is told, and known the next time', a
   host(32);
   await expect(clock.until(begun.refused)).rejects.toMatchObject({
     code: 'CONFLICT',
-    message: 'cluster "dev" has 32 shards by now, not 16',
+    message: 'cluster "dev" has 32 shards now, not 16',
   });
   expect((await clock.until(join()))!.shards).toBe(32);
 });

@@ -233,7 +233,7 @@ test('a foreign route that comes before ours is told of, and not any more when i
   routes.others = others;
   await clock.advance(100_000);
   const told =
-    'FailedToCreateRoute: Could not create routes to the pods of other nodes: packets take foreign routes: 10.244.1.0/24';
+    'FailedToCreateRoute: Could not create routes to the pods of other nodes: conflicting routes take precedence: 10.244.1.0/24';
   expect(notes).toEqual([told]);
   routes.others = [];
   await clock.advance(46_000);
@@ -253,8 +253,8 @@ test('machines at the address of this one are told of once, and again when it is
   await clock.advance(100_000);
   expect(await vias()).toEqual(['10.244.2.0/24 via 192.0.2.3']);
   const told =
-    'FailedToCreateRoute: Could not create routes to the pods of other nodes: the address of this node, 192.0.2.1, ' +
-    'is also that of n2: give each machine its own with --node-ip';
+    "FailedToCreateRoute: Could not create routes to the pods of other nodes: this node's address, 192.0.2.1, " +
+    'is also used by n2: give each machine a unique address with --node-ip';
   expect(notes).toEqual([told]);
   put('n2', 1, '192.0.2.2');
   await clock.advance(46_000);

@@ -21,7 +21,7 @@ test('prefixes with a route are taken, but for the default route and our own bri
 
 test('the bridge has the first address of the range', () => {
   expect(gatewayOf('10.244.3.0/24')).toBe('10.244.3.1/24');
-  expect(() => gatewayOf('fd00::/64')).toThrow('"fd00::/64" is no range of pod addresses');
+  expect(() => gatewayOf('fd00::/64')).toThrow('"fd00::/64" is not a valid pod CIDR');
 });
 
 test('only what leaves the cluster is masqueraded', () => {

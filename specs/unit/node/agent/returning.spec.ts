@@ -104,7 +104,7 @@ test('an order for another machine of this name is not obeyed: one for a later i
   const refused = await all.clock.until(stop(0));
   expect(JSON.parse(new TextDecoder().decode(refused.data))).toMatchObject({
     code: 503,
-    message: 'node "n1" is another machine by now: its epoch is 1, not 0',
+    message: 'node "n1" is now registered by another machine: its epoch is 1, not 0',
   });
   expect(agent.pods()).toHaveLength(1);
   await all.clock.until(stop(1));

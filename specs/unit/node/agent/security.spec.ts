@@ -133,7 +133,7 @@ test.each([
   ['deny.json', '{"defaultAction":"SCMP_ACT_ALLOW"}', undefined],
   ['deny.json', 'no JSON', 'it is not a JSON object with a defaultAction'],
   ['absent.json', '{}', expect.stringContaining('no such file in ')],
-  ['../node.json', '{}', "it leads out of the node's folder of profiles"],
+  ['../node.json', '{}', "the path is outside the node's seccomp profile directory"],
 ])('the seccomp profile %s of the node holding %j', async (localhostProfile, content, problem) => {
   const all = await running(
     {},

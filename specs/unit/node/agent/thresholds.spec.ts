@@ -44,8 +44,10 @@ test('thresholds are read as kubelet writes them, and others keep their defaults
   expect(() => thresholdsOf('memory<1Gi')).toThrow(
     '"memory<1Gi" is not a threshold such as memory.available<100Mi',
   );
-  expect(() => thresholdsOf('memory.available<lots')).toThrow('"lots" is neither an amount nor a percentage');
-  expect(() => thresholdsOf('pid.available<1,pid.available<2')).toThrow('names a signal twice');
+  expect(() => thresholdsOf('memory.available<lots')).toThrow(
+    '"lots" is neither a quantity nor a percentage',
+  );
+  expect(() => thresholdsOf('pid.available<1,pid.available<2')).toThrow('lists an eviction signal twice');
 });
 
 test('what has to stay free is not promised', () => {

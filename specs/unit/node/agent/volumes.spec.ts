@@ -100,7 +100,7 @@ test('subPath and subPathExpr see a part; one that leads out is refused in words
     waiting: {
       reason: 'CreateContainerConfigError',
       message:
-        'failed to prepare subPath for volumeMount "h" of container "main": subPath "evil" is not within the volume: a link leads out of it',
+        'failed to prepare subPath for volumeMount "h" of container "main": subPath "evil" is not within the volume: a symlink points outside it',
     },
   });
   await run(escaping('expr', { subPathExpr: '$(NONE)' }));

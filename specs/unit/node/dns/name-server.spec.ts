@@ -71,7 +71,7 @@ test('where the port is taken it is said, once, and names are served as soon as 
   const other = await sockets.listen(AT, async () => undefined);
   const agent = await started();
   await clock.advance(60_000);
-  const message = 'Cannot serve names to pods: cannot listen at 10.244.1.1:53: address already in use';
+  const message = 'Cannot serve cluster DNS: cannot listen on 10.244.1.1:53: address already in use';
   expect(notes).toEqual([{ reason: 'NameServerFailed', message, name: 'n1' }]);
   await other.close();
   await clock.advance(31_000);

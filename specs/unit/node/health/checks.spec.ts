@@ -76,7 +76,7 @@ test('a port that is taken is said, once, and served as soon as it is free', asy
   scene.service('api', balanced(PORT + 1));
   await clock.advance(10_000);
   expect(said).toEqual([
-    `Load balancers cannot ask about Services: cannot listen at port ${PORT + 1}: address already in use`,
+    `Cannot serve load balancer health checks: cannot listen on port ${PORT + 1}: address already in use`,
   ]);
   await other.close();
   await clock.advance(60_000);

@@ -65,7 +65,7 @@ test('so many pulls are under way; the others wait in order, and one too many is
   const pulls = ['a', 'b', 'c', 'd'].map((name) => pull(name));
   await expect(pull('e')).rejects.toMatchObject({
     code: 'TOO_MANY_REQUESTS',
-    message: '2 images wait to be pulled on this node already',
+    message: '2 image pulls are already queued on this node',
   });
   await clock.advance(500);
   expect(asked).toEqual(['a', 'b']);

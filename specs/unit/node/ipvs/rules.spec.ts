@@ -65,7 +65,7 @@ test('a line that ipvsadm refuses is told, and the kernel is asked what there is
   machine.complaint = 'Service not defined\n';
   await expect(rules.keep(OWN, web)).rejects.toMatchObject({
     code: 'SETUP',
-    message: 'ipvsadm refuses the rules of Services: Service not defined',
+    message: 'ipvsadm rejected the Service rules: Service not defined',
   });
   machine.complaint = '';
   // The first line was taken, the second was not.
@@ -137,7 +137,7 @@ const another = [
 test('ip_vs has one list, which is led by the first node of a machine', async () => {
   machine.answers['ip -j link show type dummy'] = JSON.stringify(another);
   await expect(rules.keep(OWN, web)).rejects.toThrow(
-    'another node on this machine leads Services by ip_vs, which has one list for all. Cure: use --proxy-mode nftables',
+    'another node on this machine proxies Services with ip_vs, whose table is shared. Fix: use --proxy-mode nftables',
   );
 });
 
@@ -176,7 +176,7 @@ describe('the choice', () => {
       (answers) => delete answers['cat /proc/net/ip_vs'],
     ],
     [
-      'another node on this machine leads Services by ip_vs, which has one list for all',
+      'another node on this machine proxies Services with ip_vs, whose table is shared',
       'use --proxy-mode nftables for one of them',
       (answers) => Object.assign(answers, { 'ip -j link show type dummy': JSON.stringify(another) }),
     ],
@@ -188,14 +188,14 @@ describe('the choice', () => {
       expect(await choose({ scheduler: 'sh' })).toEqual(['RealPacketRules', `nftables (${why})`, false]);
       await expect(choose({ mode: 'ipvs' })).rejects.toMatchObject({
         code: 'SETUP',
-        message: `Services cannot be led by ip_vs: ${why}. Cure: ${cure}`,
+        message: `Cannot proxy Services with ip_vs: ${why}. Fix: ${cure}`,
       });
     },
   );
 
   test('where others have virtual services, ip_vs leads Services only when it is asked for', async () => {
     machine.answers['ipvsadm -L -n'] = 'FWM  7 rr\n';
-    const why = 'ip_vs leads packets for others on this machine';
+    const why = 'another program on this machine uses ip_vs';
     expect(await choose({})).toEqual(['RealPacketRules', `nftables (${why})`, true]);
     expect(await choose({ mode: 'ipvs' })).toEqual(['IpvsPacketRules', 'ip_vs (rr)', true]);
   });

@@ -124,7 +124,7 @@ describe('a machine that takes no address', () => {
     await clock.advance(20_000);
     expect(keep.mock.calls.length).toBeGreaterThan(addressAttempts);
     expect(condition()).toMatchObject({ status: 'True', reason: 'AddressesRefused', message: 'no link' });
-    const message = 'Node n1 cannot answer for 192.0.2.8: no link';
+    const message = 'Node n1 cannot announce 192.0.2.8: no link';
     expect(notes.filter(({ name }) => name === 'two')).toEqual([
       { name: 'two', reason: 'AddressNotAnnounced', message },
     ]);

@@ -262,7 +262,7 @@ test('SCTP is said not to be led', () => {
   };
   const { routes, problems } = routesOf(service(spec), [], 'n1');
   expect(routes.map(({ id }) => id)).toEqual(['default/web/tcp/80']);
-  expect(problems).toEqual(['spec.ports: port 81/SCTP is not led to any pod: not supported']);
+  expect(problems).toEqual(['spec.ports: port 81/SCTP is not routed to any pod: not supported']);
 });
 
 describe('the table of routes', () => {

@@ -153,7 +153,7 @@ test('rules that are refused are written again, ever more seldom, and it is said
   expect(attempts).toBeGreaterThan(5);
   expect(attempts).toBeLessThan(15);
   expect(troubles).toEqual(['no nftables here']);
-  expect(said).toEqual(['Node n1: ServiceRulesFailed: Cannot lead packets of Services: no nftables here']);
+  expect(said).toEqual(['Node n1: ServiceRulesFailed: Cannot proxy Services: no nftables here']);
   expect(settled).not.toHaveBeenCalled();
   keep.mockRestore();
   await clock.advance(10_000);
@@ -171,7 +171,7 @@ test('rules that others have taken away are put back within a bounded time', asy
   rules.flush();
   await clock.advance(packetsLookMs);
   expect([...rules.routes.keys()]).toEqual(['default/web/tcp/80']);
-  const message = 'The rules for packets of pods and Services were changed by others: they are put back';
+  const message = 'Restoring pod and Service network rules that another program changed';
   expect(said).toEqual([`Node n1: ServiceRulesRestored: ${message}`]);
   await clock.advance(10 * packetsLookMs);
   expect(said).toHaveLength(1);
@@ -187,7 +187,7 @@ test('a port that no packet is led to is told to the user of the Service, once',
   services.slice(sliceOf('web', ['10.244.1.2'], { ports: PORTS }));
   await clock.advance(1_000);
   expect(said).toEqual([
-    'Service web: PortNotLed: spec.ports: port 9/SCTP is not led to any pod: not supported',
+    'Service web: PortNotLed: spec.ports: port 9/SCTP is not routed to any pod: not supported',
   ]);
   stop();
 });

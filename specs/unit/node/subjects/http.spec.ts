@@ -41,7 +41,10 @@ test.each<[string, Record<string, string>, Uint8Array, object]>([
 
 test.each([
   [{ 'Troupe-Method': 'get' }, 'Troupe-Method: Invalid value: "get": must be a method such as GET'],
-  [{ 'Troupe-Path': 'a' }, `Troupe-Path: Invalid value: "a": must begin with '/' and hold no blanks`],
+  [
+    { 'Troupe-Path': 'a' },
+    'Troupe-Path: Invalid value: "a": must begin with \'/\' and contain no whitespace',
+  ],
   [{ 'Troupe-Path': '/a HTTP/1.1' }, 'Troupe-Path: Invalid value'],
 ])('%j is refused', (headers, message) => {
   expect(() => request('', headers)).toThrow(message);
@@ -55,7 +58,7 @@ test('answers: a status from 400 on is an error of the micro service', () => {
   });
   expect(answerHeaders({ status: 404, headers: {}, body: data })).toEqual({
     'Troupe-Status': '404',
-    'Nats-Service-Error': 'the pod answered 404',
+    'Nats-Service-Error': 'the pod responded with 404',
     'Nats-Service-Error-Code': '404',
   });
 });

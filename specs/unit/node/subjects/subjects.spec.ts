@@ -147,7 +147,7 @@ test.each<[string, () => void, string, RegExp]>([
       script = () => undefined;
     },
     '503',
-    /the pod at a:8080 cannot be asked: ECONNREFUSED/,
+    /the pod at a:8080 failed: ECONNREFUSED/,
   ],
   [
     'too late',
@@ -163,7 +163,7 @@ test.each<[string, () => void, string, RegExp]>([
       script = () => ({ status: 200, headers: {}, body: new Uint8Array(9 * 2 ** 20) });
     },
     '413',
-    /more than \d+ bytes/,
+    /exceeds \d+ bytes/,
   ],
   [
     'not here',
@@ -171,7 +171,7 @@ test.each<[string, () => void, string, RegExp]>([
       addressOf = () => undefined;
     },
     '503',
-    /pod \\"a\\" is not here with a/,
+    /pod \\"a\\" is not running on this node at a/,
   ],
   [
     'at an address that is not the pod’s',
@@ -179,7 +179,7 @@ test.each<[string, () => void, string, RegExp]>([
       addressOf = () => '10.244.0.9';
     },
     '503',
-    /pod \\"a\\" is not here with a/,
+    /pod \\"a\\" is not running on this node at a/,
   ],
   [
     'a fault of the pod',

@@ -12,12 +12,12 @@ import { ALWAYS, hasSettings, keepSettings, type Setting } from './settings.ts';
 
 const SEES_BRIDGED = '/proc/sys/net/bridge/bridge-nf-call-iptables';
 const LED_BY_ANOTHER: Lack = {
-  found: 'another node on this machine leads Services by ip_vs, which has one list for all',
+  found: 'another node on this machine proxies Services with ip_vs, whose table is shared',
   cure: 'use --proxy-mode nftables for one of them',
 };
 const USED_BY_OTHERS: Lack = {
-  found: 'ip_vs leads packets for others on this machine',
-  cure: '--proxy-mode ipvs leads those of Services beside them',
+  found: 'another program on this machine uses ip_vs',
+  cure: 'use --proxy-mode ipvs to share ip_vs with it',
 };
 
 export interface Filter {
@@ -145,5 +145,5 @@ function settingsFor(isAsked: boolean): readonly Setting[] {
 function refusal(program: string, { exitCode, stderr }: ProgramResult): TroupeError {
   const [first = ''] = stderr.trim().split('\n');
   const why = first || `exit code ${exitCode}`;
-  return new TroupeError('SETUP', `${program} refuses the rules of Services: ${why}`);
+  return new TroupeError('SETUP', `${program} rejected the Service rules: ${why}`);
 }

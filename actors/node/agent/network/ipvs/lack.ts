@@ -28,5 +28,5 @@ export async function ipvsLack(run: Run): Promise<Lack | undefined> {
 }
 
 export function lackError({ found, cure }: Lack): TroupeError {
-  return new TroupeError('SETUP', `Services cannot be led by ip_vs: ${found}. Cure: ${cure}`);
+  return new TroupeError('SETUP', `Cannot proxy Services with ip_vs: ${found}. Fix: ${cure}`);
 }

@@ -6,7 +6,7 @@ import type { Run } from '../real-routes.ts';
 import { mayLeaveFlows, type Places, placesOf, staleFlows } from './flows.ts';
 
 const NO_CONNTRACK =
-  'conntrack is not installed: who goes on sending over UDP to a pod that is gone is led anew only after a pause';
+  'conntrack is not installed: UDP flows to a deleted pod are rerouted only after they go idle';
 
 export class Flows {
   private readonly run: Run;

@@ -96,10 +96,7 @@ export class RealPacketRules implements PacketRules {
     if (exitCode === 1 && stderr.includes('No such file or directory')) {
       return { hasFrame: false, content: emptyContent() };
     }
-    throw new TroupeError(
-      'SETUP',
-      `nft does not list the table ${this.table}: ${refusalIn(stderr, exitCode)}`,
-    );
+    throw new TroupeError('SETUP', `nft failed to list table ${this.table}: ${refusalIn(stderr, exitCode)}`);
   }
 
   private async write(text: string): Promise<void> {
@@ -110,7 +107,7 @@ export class RealPacketRules implements PacketRules {
     }
     this.known = undefined;
     this.refused += 1;
-    throw new TroupeError('SETUP', `nftables refuses the rules of Services: ${refusalIn(stderr, exitCode)}`);
+    throw new TroupeError('SETUP', `nftables rejected the Service rules: ${refusalIn(stderr, exitCode)}`);
   }
 
   /** nft takes what it has read for the whole, also when its writer dies midway: much is put into a file first. */

@@ -98,7 +98,7 @@ export class CsiDrivers {
       await clock.sleep(LOOK_MS, signal);
       if (signal.aborted) return;
       await this.look().catch((error: unknown) =>
-        trace.log('warn', 'CSI drivers were not looked for', { error: String(error) }),
+        trace.log('warn', 'failed to discover CSI drivers', { error: String(error) }),
       );
     }
   }
@@ -127,7 +127,7 @@ export class CsiDrivers {
     if (isSame && known.driver) return known;
     if (isSame && known.restLooks > 0) return { ...known, restLooks: known.restLooks - 1 };
     const driver = await registrationOf(path, clock).catch((error: unknown) => {
-      trace.log('warn', 'a CSI driver does not register', { socket: path, error: String(error) });
+      trace.log('warn', 'failed to register a CSI driver', { socket: path, error: String(error) });
       return undefined;
     });
     return { mark, driver, restLooks: REST_LOOKS };

@@ -38,7 +38,7 @@ async function lookAt(
 }
 
 function answerOf(snapshot: Wire | null): SnapshotAnswer {
-  if (!snapshot?.snapshotId) throw new VolumeProblem('the driver answers without a snapshot');
+  if (!snapshot?.snapshotId) throw new VolumeProblem('the driver returned no snapshot');
   const { snapshotId, sizeBytes, creationTime, readyToUse } = snapshot;
   const takenAt = creationTime && creationTime.seconds * 1_000 + Math.floor(creationTime.nanos / 1e6);
   return {
@@ -74,7 +74,7 @@ export async function checkContent(
 ): Promise<void> {
   if (!from || source) return;
   await takeBack(driver, { volumeId, secrets });
-  throw new VolumeProblem('createVolume: volume content source missing: the driver made an empty volume');
+  throw new VolumeProblem('createVolume: volume content source missing: the driver created an empty volume');
 }
 
 /** Nobody can use what it has made. Errors: UNAVAILABLE as long as that is still there. */

@@ -88,7 +88,8 @@ export class CsiVolumes implements VolumeKind {
       ...(isBound(driver) && { accessibilityRequirements: { requisite: [here], preferred: [here] } }),
     });
     // Asked again under the same name it may say which.
-    if (!volume?.volumeId) throw new TroupeError('INTERNAL', 'createVolume: the driver names no volume');
+    if (!volume?.volumeId)
+      throw new TroupeError('INTERNAL', 'createVolume: the driver returned no volume ID');
     await checkContent(driver, order, volume);
     const { volumeId, volumeContext, capacityBytes, accessibleTopology } = volume;
     if (capacityBytes > 0 && capacityBytes < sizeBytes) {
