@@ -1,6 +1,6 @@
 // Makes volumes as a NATS micro service: directories of a place that all machines see, such as an export that they have
 // mounted. It shows in `nats micro ls`, and a StorageClass names it by `provisioner: nats.troupe.dev/shared`.
-// node dist/examples/nats-volumes.js --servers nats://127.0.0.1:4222 --directory /mnt/shared
+// node dist/examples/nats-volumes.js --servers nats://127.0.0.1:4222 --creds FILE --directory /mnt/shared
 import { mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
@@ -49,11 +49,11 @@ export async function serveVolumes(bus: Bus, cluster: string, name: string, dire
 
 async function main(): Promise<void> {
   const text = { type: 'string' } as const;
-  const { values } = parseArgs({ options: { servers: text, directory: text, cluster: text, name: text } });
-  const { servers, directory, cluster = 'dev', name = 'shared' } = values;
+  const { values } = parseArgs({ options: { servers: text, directory: text, cluster: text, name: text, creds: text } });
+  const { servers, creds, directory, cluster = 'dev', name = 'shared' } = values;
   if (!servers || !directory) throw new Error('--servers: of NATS, --directory: where volumes are made');
   const [clock, random] = [systemClock(), systemRandom()];
-  const { bus } = await connectNats({ servers, name, clock, random, trace: silentTrace });
+  const { bus } = await connectNats({ servers, creds, name, clock, random, trace: silentTrace });
   await serveVolumes(bus, cluster, name, resolve(directory));
 }
 
