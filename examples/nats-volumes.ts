@@ -49,7 +49,9 @@ export async function serveVolumes(bus: Bus, cluster: string, name: string, dire
 
 async function main(): Promise<void> {
   const text = { type: 'string' } as const;
-  const { values } = parseArgs({ options: { servers: text, directory: text, cluster: text, name: text, creds: text } });
+  const { values } = parseArgs({
+    options: { servers: text, directory: text, cluster: text, name: text, creds: text },
+  });
   const { servers, creds, directory, cluster = 'dev', name = 'shared' } = values;
   if (!servers || !directory) throw new Error('--servers: of NATS, --directory: where volumes are made');
   const [clock, random] = [systemClock(), systemRandom()];
