@@ -123,7 +123,10 @@ test('after a signal nothing more is started', async () => {
 });
 
 test('a program that takes too long is ended, one that is missing has code 127', () => {
-  const sleeping = inNode('run.mjs', 'run', 'sleep', ['60'], { quiet: true, boundMs: 50 });
+  const sleeping = inNode('run.mjs', 'run', process.execPath, ['-e', 'setTimeout(() => {}, 60_000)'], {
+    quiet: true,
+    boundMs: 50,
+  });
   expect(sleeping).toMatchObject({ late: true, signal: 'SIGTERM' });
   expect(inNode('run.mjs', 'run', '/nowhere/program', [], { quiet: true })).toMatchObject({ code: 127 });
 });

@@ -1,5 +1,5 @@
 // Whoever takes addresses of the box does so alone, also beside other processes, and gives way when it fails.
-import { inTurn } from '../../../../lab/machines/turn.ts';
+import { inTurn } from '../../lab/machines/turn.ts';
 
 test('one after another, also after one that failed', async () => {
   const log: string[] = [];
