@@ -71,8 +71,8 @@ export function schedulingCommand(words: {
       command
         .argument('[nodes...]', nodes)
         .usage('(NODE... | -l LABELS) [options]')
-        .option('-l, --selector <labels>', 'the nodes with these labels')
-        .option('--dry-run [mode]', 'none or server (checks there); stores nothing')
+        .option('-l, --selector <labels>', 'label selector for nodes')
+        .option('--dry-run [mode]', 'none, or server to validate without storing')
         .addHelpText('after', ['', 'Examples:', `  # ${example}`, `  troupe ${verb} n1`].join('\n'));
     },
     async run(session, names, options) {

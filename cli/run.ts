@@ -4,6 +4,7 @@ import { Command, CommanderError, Option } from 'commander';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Action, CommandRow } from './command.ts';
 import { errorText, Told, UsageError, unreachableText } from './errors.ts';
+import { groupCommands, OTHER_GROUP } from './help-groups.ts';
 import { type CliWorld, type GlobalOptions, Session } from './session.ts';
 import { COMMANDS } from './table.ts';
 
@@ -59,36 +60,41 @@ async function programOf(
   const program = new Command('troupe');
   program
     .description('Troupe runs containers on a cluster of machines: Kubernetes objects as actors over NATS.')
-    .configureHelp({ showGlobalOptions: true, helpWidth: 110 })
+    .configureHelp({ showGlobalOptions: true, helpWidth: 110, subcommandTerm: (sub) => sub.name() })
     .addHelpText('after', "\nUse 'troupe <command> --help' for more information about a command.");
   addGlobals(program);
   settle(program, world);
-  for (const row of rows) {
-    const command = program.command(row.name).description(row.about);
+  const grouped = groupCommands(rows).flatMap(([heading, members]) =>
+    members.map((row) => ({ heading, row })),
+  );
+  for (const { heading, row } of grouped) {
+    const command = program.command(row.name).description(row.about).helpGroup(`${heading}:`);
     settle(command, world);
-    command.configureHelp({ showGlobalOptions: true, helpWidth: 110 });
     // Only the command that is asked for is loaded; the others are known by name.
     if (!argv.includes(row.name)) continue;
     const { command: definition } = await row.load();
     definition.declare(command);
-    command.action(async () => {
+    const execute = async (args: string[]): Promise<void> => {
       const globals = program.opts<GlobalOptions>();
       const session = new Session(world, globals);
-      outcome.code = await guarded(session, () => definition.run(session, command.args, command.opts()));
-    });
+      outcome.code = await guarded(session, () => definition.run(session, args, command.opts()));
+    };
+    command.action(() => execute(command.args));
+    // A subcommand has its own help, and runs as the first argument of its parent.
+    for (const verb of command.commands) verb.action(() => execute([verb.name(), ...verb.args]));
   }
-  return program;
+  return program.commandsGroup(`${OTHER_GROUP}:`).helpCommand('help [command]', 'Show help for a command');
 }
 
 /** Options that every command takes, before or after its name. */
 function addGlobals(program: Command): void {
   program
     .addOption(new Option('--cluster <name>', 'name of the cluster (TROUPE_CLUSTER; default "dev")'))
-    .addOption(new Option('--server <url>', 'address of the NATS server (TROUPE_SERVER)'))
-    .addOption(new Option('--user <name>', 'user of the NATS server; the password is TROUPE_PASSWORD'))
-    .addOption(new Option('--context-file <path>', 'file that says how to reach the cluster'))
+    .addOption(new Option('--server <url>', 'NATS server URL (TROUPE_SERVER)'))
+    .addOption(new Option('--user <name>', 'NATS username; set the password in TROUPE_PASSWORD'))
+    .addOption(new Option('--context-file <path>', "file with the cluster's URL and credentials"))
     .addOption(new Option('-n, --namespace <name>', 'namespace of this request (default "default")'))
-    .addOption(new Option('--request-timeout <duration>', 'give up on a request after so long, such as 5s'));
+    .addOption(new Option('--request-timeout <duration>', 'timeout for each request, such as 5s'));
 }
 
 function settle(command: Command, { io }: CliWorld): void {

@@ -35,10 +35,10 @@ export function changeCommand(words: Words): CommandDefinition<ChangeOptions> {
       command
         .argument('[args...]')
         .usage('(KIND NAME... | KIND/NAME... | KIND -l LABELS | KIND --all) KEY=VALUE... KEY-... [options]')
-        .option('--overwrite', `change a ${words.what} that has another value`)
-        .option('-l, --selector <labels>', 'the objects with these labels')
+        .option('--overwrite', `replace the value of an existing ${words.what}`)
+        .option('-l, --selector <labels>', 'label selector, such as app=web')
         .option('--all', 'all objects of the kind in the namespace')
-        .option('--dry-run [mode]', 'none or server (checks there); stores nothing')
+        .option('--dry-run [mode]', 'none, or server to validate without storing')
         .addHelpText('after', ['', 'Examples:', words.example].join('\n'));
     },
     run: (session, args, options) => change(session, args, options, words),

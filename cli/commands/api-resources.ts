@@ -16,9 +16,9 @@ export const command: CommandDefinition<ApiResourcesOptions> = {
     command
       .argument('[args...]')
       .usage('[options]')
-      .option('-o, --output <format>', 'wide, name, json or yaml')
-      .option('--namespaced <true|false>', 'only kinds with, or without, namespaces')
-      .option('--no-headers', 'leave out the headers')
+      .option('-o, --output <format>', 'output format: wide, name, json or yaml')
+      .option('--namespaced <true|false>', 'list only namespaced (true) or cluster-scoped (false) kinds')
+      .option('--no-headers', 'omit the header row')
       .addHelpText('after', ['', 'Examples:', '  troupe api-resources --namespaced=true -o name'].join('\n'));
   },
   async run(session, args, options) {

@@ -30,7 +30,7 @@ export const command: CommandDefinition<WriteCommandOptions> = {
         '  # Apply the configuration in pod.yaml',
         '  troupe apply -f pod.yaml',
         '',
-        '  # Apply what another program writes',
+        '  # Apply a manifest from standard input',
         '  cat pod.yaml | troupe apply -f -',
         '',
         '  # Apply every .yaml, .yml and .json file in a directory',
@@ -47,14 +47,10 @@ export function declareWrite(command: Parameters<CommandDefinition['declare']>[0
     .argument('[args...]')
     .usage('-f FILENAME [options]')
     .option('-f, --filename <file>', 'file, directory or - for standard input; may be repeated', several)
-    .option('-R, --recursive', 'go through directories below')
-    .option('--dry-run [mode]', 'none, client (checks here) or server (checks there); stores nothing')
-    .option(
-      '--validate [mode]',
-      'strict refuses unknown fields, warn tells of them, ignore is silent',
-      'strict',
-    )
-    .option('-o, --output <format>', 'print the objects: json, yaml or name');
+    .option('-R, --recursive', 'read directories recursively')
+    .option('--dry-run [mode]', 'none, or client or server to validate there without storing')
+    .option('--validate [mode]', 'handling of unknown fields: strict (reject), warn or ignore', 'strict')
+    .option('-o, --output <format>', 'output format: json, yaml or name');
 }
 
 /** Carries out `apply` or `create` for every object of the files. */

@@ -18,14 +18,14 @@ export const command: CommandDefinition<AttachFlags> = {
     command
       .argument('[pod...]', 'POD or TYPE/NAME, such as svc/web or deploy/web')
       .usage('(POD | TYPE/NAME) [-c CONTAINER] [flags]')
-      .option('-c, --container <name>', 'container of the pod')
-      .option('-i, --stdin', 'pass what is typed or piped in to the container')
-      .option('-t, --tty', 'the container has a terminal: use this one')
-      .option('-q, --quiet', 'print only what the container prints')
+      .option('-c, --container <name>', 'container name')
+      .option('-i, --stdin', 'pass standard input to the container')
+      .option('-t, --tty', "attach to the container's terminal")
+      .option('-q, --quiet', "print only the container's output")
       .option(...WAIT_FLAG)
       .addHelpText(
         'after',
-        ['', 'Examples:', '  # See what the pod web prints', '  troupe attach web'].join('\n'),
+        ['', 'Examples:', '  # Stream the output of pod web', '  troupe attach web'].join('\n'),
       );
   },
   async run(session, [word, ...more], flags) {

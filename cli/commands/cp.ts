@@ -28,19 +28,19 @@ export const command: CommandDefinition<CopyFlags> = {
     command
       .argument('[places...]', 'source and destination')
       .usage('<file-spec-src> <file-spec-dest>')
-      .option('-c, --container <name>', 'container of the pod')
-      .option('--no-preserve', 'do not keep owners and modes in the container')
+      .option('-c, --container <name>', 'container name')
+      .option('--no-preserve', 'do not preserve ownership and permissions in the container')
       .addHelpText(
         'after',
         [
           '',
           'Examples:',
-          '  # A local file to the pod web, in the namespace shop',
+          '  # Copy a local file to pod web in namespace shop',
           '  troupe cp page.html shop/web:/www/index.html',
-          '  # A directory of the container main to here',
+          '  # Copy a directory from container main',
           '  troupe cp web:/var/log ./log -c main',
           '',
-          "The container needs a 'tar'.",
+          "The container image must include 'tar'.",
         ].join('\n'),
       );
   },

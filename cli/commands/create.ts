@@ -28,26 +28,26 @@ export const command: CommandDefinition<WriteCommandOptions & CreateOptions> = {
           'service (clusterip | nodeport | loadbalancer | externalname) NAME | ' +
           '(deployment | job | cronjob) NAME --image=IMAGE [options] [-- COMMAND ARGS...]',
       )
-      .option('--from-literal <key=value>', 'a value; may be repeated', several)
+      .option('--from-literal <key=value>', 'key and literal value; may be repeated', several)
       .option('--from-file <[key=]path>', 'a file, or all files of a directory; may be repeated', several)
-      .option('--from-env-file <path>', 'a file of lines NAME=value; may be repeated', several)
+      .option('--from-env-file <path>', 'file of NAME=value lines; may be repeated', several)
       .option('--type <type>', 'type of a generic secret')
       .option('--cert <path>', 'certificate of a tls secret, PEM')
       .option('--key <path>', 'private key of a tls secret, PEM')
       .option('--docker-server <server>', 'registry of a docker-registry secret')
-      .option('--docker-username <name>', 'who signs in there')
-      .option('--docker-password <password>', 'the password; other users of this machine can see it')
-      .option('--docker-email <email>', 'an address, if the registry asks for one')
-      .option('--tcp <port[:target]>', 'a port of a service, and that of its pods; may be repeated', several)
-      .option('--node-port <port>', 'port of a nodeport service on every node')
-      .option('--clusterip <address>', 'address of a clusterip service; None: it is headless')
-      .option('--external-name <name>', 'what an externalname service is another name for')
-      .option('--image <image>', 'what a container runs; may be repeated for a deployment', several)
-      .option('-r, --replicas <count>', 'how many pods a deployment is to have (default: 1)')
-      .option('--port <port>', 'the port that the container of a deployment listens at')
-      .option('--from <cronjob/name>', 'make a job now that this cronjob would make later')
-      .option('--schedule <schedule>', 'when a cronjob has a job, as "0 3 * * *"')
-      .option('--restart <policy>', 'of the pods of a cronjob: OnFailure (default) or Never')
+      .option('--docker-username <name>', 'registry username')
+      .option('--docker-password <password>', 'registry password; visible to other users of this machine')
+      .option('--docker-email <email>', 'registry email address')
+      .option('--tcp <port[:target]>', 'service port and target port; may be repeated', several)
+      .option('--node-port <port>', 'node port of a nodeport service')
+      .option('--clusterip <address>', 'cluster IP of a clusterip service, or None for a headless service')
+      .option('--external-name <name>', 'DNS name that an externalname service points to')
+      .option('--image <image>', 'container image; may be repeated for a deployment', several)
+      .option('-r, --replicas <count>', 'replica count of a deployment (default: 1)')
+      .option('--port <port>', 'container port of a deployment')
+      .option('--from <cronjob/name>', "create the job from this cronjob's template")
+      .option('--schedule <schedule>', 'cron schedule, such as "0 3 * * *"')
+      .option('--restart <policy>', "restart policy of a cronjob's pods: OnFailure (default) or Never")
       .hook('preAction', noteDashed)
       .addHelpText(
         'after',
@@ -57,7 +57,7 @@ export const command: CommandDefinition<WriteCommandOptions & CreateOptions> = {
           '  # Create a pod using the data in pod.yaml',
           '  troupe create -f pod.yaml',
           '',
-          '  # Create a config map of a value and a file',
+          '  # Create a config map from a literal and a file',
           '  troupe create configmap settings --from-literal=mode=fast --from-file=app.conf',
           '',
           '  # Print a secret instead of storing it',
@@ -69,11 +69,11 @@ export const command: CommandDefinition<WriteCommandOptions & CreateOptions> = {
           '  # Create a job that runs one command',
           '  troupe create job sum --image=busybox -- expr 1 + 1',
           '',
-          '  # Have one each night, and one now',
+          '  # Create a nightly cronjob, and run it once now',
           '  troupe create cronjob nightly --image=busybox --schedule="0 3 * * *" -- date',
           '  troupe create job now --from=cronjob/nightly',
           '',
-          '  # Create a service for the pods labelled app=web, at port 80, which is their port 8080',
+          '  # Create a service for the pods labelled app=web, from port 80 to target port 8080',
           '  troupe create service clusterip web --tcp=80:8080',
         ].join('\n'),
       );

@@ -25,9 +25,9 @@ export const command: CommandDefinition<CredentialFlags> = {
   declare: (on: Command) =>
     on
       .argument('<action>', 'list or revoke')
-      .argument('[name...]', 'revoke: whose, as node/n2 or host/h2')
-      .option('--directory <path>', 'where up keeps the cluster (default: /var/lib/troupe/<cluster>)')
-      .option('-o, --output <format>', 'json'),
+      .argument('[name...]', 'revoke: the machines, such as node/n2 or host/h2')
+      .option('--directory <path>', 'state directory (default for root: /var/lib/troupe/<cluster>)')
+      .option('-o, --output <format>', 'output format: json'),
   run: async (session, [action, ...names], flags) => {
     const { io, globals } = session;
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;

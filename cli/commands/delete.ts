@@ -43,21 +43,21 @@ export const command: CommandDefinition<DeleteCommandOptions> = {
       .argument('[resources...]', 'KIND NAME... or KIND/NAME...')
       .usage('(-f FILENAME | KIND (NAME... | -l LABELS | --all) | KIND/NAME...) [options]')
       .option('-f, --filename <file>', 'delete the objects of this file; may be repeated', several)
-      .option('-R, --recursive', 'go through directories below')
+      .option('-R, --recursive', 'read directories recursively')
       .option('-l, --selector <labels>', 'delete the objects with these labels')
       .option('--all', 'delete all objects of the kind in the namespace')
       .option('-A, --all-namespaces', 'with --all or -l: in all namespaces')
-      .option('--grace-period <seconds>', 'seconds to end in good order', '-1')
+      .option('--grace-period <seconds>', 'seconds allowed for graceful termination', '-1')
       .option('--force', 'do not wait for the node to confirm')
       .option('--now', 'the same as --grace-period=1')
       .option(
         '--cascade [how]',
-        'what it owns goes after it (background), before it (foreground), or stays (orphan)',
+        'delete dependents afterwards (background), first (foreground) or never (orphan)',
       )
       .option('--wait [wait]', 'wait until the objects are gone', 'true')
-      .option('--timeout <duration>', 'give up waiting after so long; 0 waits for ever', '0')
+      .option('--timeout <duration>', 'maximum time to wait; 0 means no limit', '0')
       .option('--ignore-not-found', 'exit with 0 when the object does not exist')
-      .option('-o, --output <format>', 'name prints names only')
+      .option('-o, --output <format>', 'output format: name')
       .addHelpText(
         'after',
         [

@@ -16,7 +16,7 @@ interface DemoFlags {
 export const command: CommandDefinition<DemoFlags> = {
   declare: (on: Command) =>
     on
-      .option('--keep', 'leave the cluster up')
+      .option('--keep', 'leave the cluster running')
       .addOption(on.createOption('--directory <path>').hideHelp())
       .addOption(on.createOption('--serve-images').hideHelp()),
   run: async ({ io, clock }, _args, flags) => {

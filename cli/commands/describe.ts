@@ -39,11 +39,11 @@ interface DescribeOptions {
 export const command: CommandDefinition<DescribeOptions> = {
   declare(command) {
     command
-      .argument('[resources...]', 'KIND [NAME or its beginning...] or KIND/NAME...')
+      .argument('[resources...]', 'KIND [NAME_PREFIX...] or KIND/NAME...')
       .usage('(KIND [NAME_PREFIX | -l LABELS] | KIND/NAME...) [options]')
-      .option('-A, --all-namespaces', 'objects of all namespaces')
-      .option('-l, --selector <labels>', 'only objects with these labels')
-      .option('--show-events [show]', 'show what happened to the object', 'true')
+      .option('-A, --all-namespaces', 'include all namespaces')
+      .option('-l, --selector <labels>', 'label selector, such as app=web')
+      .option('--show-events [show]', "include the object's events", 'true')
       .addHelpText(
         'after',
         [

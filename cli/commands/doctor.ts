@@ -14,8 +14,8 @@ interface DoctorFlags {
 export const command: CommandDefinition<DoctorFlags> = {
   declare: (on: Command) =>
     on
-      .option('-o, --output <format>', 'json')
-      .option('--directory <path>', 'where up keeps the cluster (default: /var/lib/troupe/<cluster>)'),
+      .option('-o, --output <format>', 'output format: json')
+      .option('--directory <path>', 'state directory (default for root: /var/lib/troupe/<cluster>)'),
   run: async ({ io, clock, globals }, _args, flags) => {
     const format = outputOf(flags.output, ['json']);
     const { env, signal } = io;

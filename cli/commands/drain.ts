@@ -28,26 +28,30 @@ interface DrainOptions {
 export const command: CommandDefinition<DrainOptions> = {
   declare(command) {
     command
-      .argument('[nodes...]', 'what is to be free of pods')
+      .argument('[nodes...]', 'nodes to drain')
       .usage('(NODE... | -l LABELS) [options]')
-      .option('-l, --selector <labels>', 'the nodes with these labels')
-      .option('--pod-selector <labels>', 'only the pods with these labels')
-      .option('--ignore-daemonsets', 'leave pods of DaemonSets where they are')
-      .option('--delete-emptydir-data', 'go on although pods keep what they have in emptyDirs nowhere else')
-      .option('--force', 'go on although pods have no controller that would replace them')
-      .option('--disable-eviction', 'delete the pods: no disruption budget is asked')
-      .option('--grace-period <seconds>', "seconds for each pod to end; below 0: the pod's own", '-1')
-      .option('--timeout <duration>', 'give up after so long; 0 waits for ever', '0')
-      .option('--dry-run [mode]', 'none or server (checks there); changes nothing')
+      .option('-l, --selector <labels>', 'label selector for nodes')
+      .option('--pod-selector <labels>', 'evict only pods that match this label selector')
+      .option('--ignore-daemonsets', 'skip pods managed by a DaemonSet')
+      .option('--delete-emptydir-data', 'also evict pods with emptyDir volumes; their data is deleted')
+      .option('--force', 'also evict pods that have no controller to replace them')
+      .option('--disable-eviction', 'delete pods directly, bypassing PodDisruptionBudgets')
+      .option(
+        '--grace-period <seconds>',
+        "seconds allowed for each pod to terminate; negative uses the pod's setting",
+        '-1',
+      )
+      .option('--timeout <duration>', 'maximum time to wait; 0 means no limit', '0')
+      .option('--dry-run [mode]', 'none, or server to validate without changing anything')
       .addHelpText(
         'after',
         [
           '',
           'Examples:',
-          '  # Drain node "n1", even if there are pods there that nobody would replace',
+          '  # Drain node "n1", including pods without a controller',
           '  troupe drain n1 --force',
           '',
-          '  # As above, but give up when pods have no controller, and let them end for 15 minutes',
+          '  # Give pods 15 minutes to terminate; fail if any has no controller',
           '  troupe drain n1 --grace-period=900',
         ].join('\n'),
       );

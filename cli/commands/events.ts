@@ -26,7 +26,7 @@ export const command: CommandDefinition<EventsOptions> = {
           '  # Follow the events of all namespaces',
           '  troupe events -A -w',
           '',
-          '  # What went wrong with one pod',
+          '  # List the warnings for one pod',
           '  troupe events --for pod/web --types Warning',
         ].join('\n'),
       );

@@ -20,10 +20,10 @@ export const command: CommandDefinition<ExecFlags> = {
     command
       .argument('[words...]', 'POD or TYPE/NAME, such as svc/web or deploy/web, then the command')
       .usage('(POD | TYPE/NAME) [-c CONTAINER] [flags] -- COMMAND [args...]')
-      .option('-c, --container <name>', 'container of the pod')
-      .option('-i, --stdin', 'pass what is typed or piped in to the command')
-      .option('-t, --tty', 'give the command a terminal')
-      .option('-q, --quiet', 'print only what the command prints')
+      .option('-c, --container <name>', 'container name')
+      .option('-i, --stdin', 'pass standard input to the command')
+      .option('-t, --tty', 'allocate a terminal')
+      .option('-q, --quiet', "print only the command's output")
       .option(...WAIT_FLAG)
       .hook('preAction', noteDashed)
       .addHelpText(
@@ -31,9 +31,9 @@ export const command: CommandDefinition<ExecFlags> = {
         [
           '',
           'Examples:',
-          '  # A shell in the pod web',
+          '  # Open a shell in pod web',
           '  troupe exec -it web -- sh',
-          '  # Count what is piped in',
+          '  # Pipe input to a command',
           '  echo abc | troupe exec -i web -- wc -c',
         ].join('\n'),
       );

@@ -12,33 +12,30 @@ export const command: CommandDefinition<WriteCommandOptions & ExposeFlags> = {
     command
       .argument('[resources...]', 'KIND NAME or KIND/NAME: a pod, deployment, replica set or service')
       .usage('(-f FILENAME | KIND NAME | KIND/NAME) [--port=port] [--protocol=TCP|UDP|SCTP] [options]')
-      .option('-f, --filename <file>', 'the file of what is to be exposed; may be repeated', several)
-      .option('-R, --recursive', 'go through directories below')
-      .option(
-        '--port <port>',
-        'the port of the service; several by commas (default: those of what it exposes)',
-      )
-      .option('--target-port <port>', 'number or name of the port of the pods (default: the same)')
-      .option('--protocol <protocol>', 'TCP, UDP or SCTP (default: that of what it exposes)')
-      .option('--name <name>', 'name of the service (default: that of what it exposes)')
+      .option('-f, --filename <file>', 'manifest of the resource to expose; may be repeated', several)
+      .option('-R, --recursive', 'read directories recursively')
+      .option('--port <port>', 'service ports, separated by commas (default: from the resource)')
+      .option('--target-port <port>', 'container port number or name (default: the service port)')
+      .option('--protocol <protocol>', 'TCP, UDP or SCTP (default: from the resource)')
+      .option('--name <name>', 'service name (default: from the resource)')
       .option('--type <type>', 'ClusterIP, NodePort, LoadBalancer or ExternalName')
-      .option('--selector <labels>', 'labels of the pods, as app=web (default: as what it exposes)')
-      .option('-l, --labels <labels>', 'labels of the service (default: those of what it exposes)')
-      .option('--external-ip <address>', 'a further address at which nodes take packets for it')
-      .option('--load-balancer-ip <address>', 'the address wished for of a LoadBalancer')
-      .option('--cluster-ip <address>', 'its address; None: it is headless')
+      .option('--selector <labels>', 'pod selector, such as app=web (default: from the resource)')
+      .option('-l, --labels <labels>', 'service labels (default: from the resource)')
+      .option('--external-ip <address>', 'additional IP address that routes to the service')
+      .option('--load-balancer-ip <address>', 'IP address to request for a LoadBalancer')
+      .option('--cluster-ip <address>', 'cluster IP, or None for a headless service')
       .option('--session-affinity <kind>', 'None or ClientIP')
-      .option('--dry-run [mode]', 'none, client (checks here) or server (checks there); stores nothing')
-      .option('-o, --output <format>', 'print the service: json, yaml or name')
+      .option('--dry-run [mode]', 'none, or client or server to validate there without storing')
+      .option('-o, --output <format>', 'output format: json, yaml or name')
       .addHelpText(
         'after',
         [
           '',
           'Examples:',
-          '  # A service for the pod web, with its labels and its ports',
+          '  # Create a service from the labels and ports of pod web',
           '  troupe expose pod web',
           '',
-          '  # Another one, reached at port 443, on a port of every node, too',
+          '  # Create a NodePort service on port 443 for the same pods',
           '  troupe expose service web --port=443 --target-port=8443 --name=web-https --type=NodePort',
         ].join('\n'),
       );

@@ -18,17 +18,17 @@ export const command: CommandDefinition<FactsOptions> = {
     command
       .argument('[filter...]', 'a kind, KIND/NAME, or a key with wildcards such as pods.default.*')
       .usage('[FILTER] [options]')
-      .option('-o, --output <format>', 'json prints the CloudEvents as they are, one a line')
-      .option('--count <number>', 'end after so many facts')
+      .option('-o, --output <format>', 'output format: json (one CloudEvent per line)')
+      .option('--count <number>', 'exit after this many facts')
       .addHelpText(
         'after',
         [
           '',
           'Examples:',
-          '  # Everything that happens',
+          '  # Stream all facts',
           '  troupe facts',
           '',
-          '  # What happens to one pod, for a program to read',
+          '  # Stream the facts of one pod as JSON',
           '  troupe facts pod/web -o json',
         ].join('\n'),
       );

@@ -41,7 +41,7 @@ export const command: CommandDefinition<GetOptions> = {
       [
         '',
         'Examples:',
-        '  # List all pods with more about them, such as their node',
+        '  # List all pods with extra columns, such as the node',
         '  troupe get pods -o wide',
         '',
         '  # Show one pod as YAML',
@@ -58,14 +58,14 @@ export const command: CommandDefinition<GetOptions> = {
 /** The options of commands that list. */
 export function declareListing(command: Parameters<CommandDefinition['declare']>[0]) {
   return command
-    .option('-A, --all-namespaces', 'objects of all namespaces')
-    .option('-o, --output <format>', 'json, yaml, name or wide')
-    .option('-l, --selector <labels>', "only objects with these labels, such as 'app=web,tier in (a,b)'")
-    .option('--field-selector <fields>', 'only objects with these fields, such as status.phase=Running')
-    .option('-w, --watch', 'go on with every change')
-    .option('--watch-only', 'changes only, without what is there')
+    .option('-A, --all-namespaces', 'include all namespaces')
+    .option('-o, --output <format>', 'output format: json, yaml, name or wide')
+    .option('-l, --selector <labels>', "label selector, such as 'app=web,tier in (a,b)'")
+    .option('--field-selector <fields>', 'field selector, such as status.phase=Running')
+    .option('-w, --watch', 'watch for changes after listing')
+    .option('--watch-only', 'watch for changes without listing first')
     .option('--show-labels', 'show all labels in the last column')
-    .option('--no-headers', 'leave out the headers')
+    .option('--no-headers', 'omit the header row')
     .option('--ignore-not-found', 'exit with 0 when the object does not exist');
 }
 

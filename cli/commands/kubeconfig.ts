@@ -15,8 +15,8 @@ interface KubeconfigFlags {
 export const command: CommandDefinition<KubeconfigFlags> = {
   declare: (on: Command) =>
     on
-      .option('--path', 'print where it is')
-      .option('--directory <path>', 'where up keeps the cluster (default: /var/lib/troupe/<cluster>)')
+      .option('--path', "print the file's path instead of its contents")
+      .option('--directory <path>', 'state directory (default for root: /var/lib/troupe/<cluster>)')
       .addHelpText(
         'after',
         ['', 'Examples:', '  export KUBECONFIG=$(troupe kubeconfig --path)', '  kubectl get pods'].join('\n'),

@@ -1,7 +1,6 @@
 // `troupe lab`: machines on this one, with a cluster on them, to be cut off, killed, paused and slowed
 // down. Nothing of it is kept in a process: each command finds the lab by its directory and its names.
 import { spawn } from 'node:child_process';
-import type { Command } from 'commander';
 import { cutsOf } from '../../lab/machines/cuts.ts';
 import { foundLab } from '../../lab/machines/founding.ts';
 import {
@@ -27,7 +26,7 @@ import { killProcesses, pauseProcesses, resumeProcesses } from '../../lab/machin
 import { removeLab } from '../../lab/machines/removal.ts';
 import { needsWhole } from '../../lab/machines/whole.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type CommandDefinition, several } from '../command.ts';
+import type { CommandDefinition } from '../command.ts';
 import { stateDirectory } from '../context.ts';
 import { UsageError } from '../errors.ts';
 import {
@@ -47,12 +46,11 @@ import {
   wishesOf,
 } from '../lab/flags.ts';
 import { labTable } from '../lab/print.ts';
+import { declareLab } from '../lab/verbs.ts';
 import { documentText, outputOf } from '../print/output.ts';
 import type { Session } from '../session.ts';
-import { declareLiveness } from '../up/liveness-flags.ts';
 import { Progress } from '../up/progress.ts';
 import { commandName } from '../up/say.ts';
-import { declareServices } from '../up/service-flags.ts';
 
 type Verb = (session: Session, names: string[], flags: LabFlags) => Promise<number> | Promise<void>;
 
@@ -127,33 +125,7 @@ const VERBS: Readonly<Record<string, Verb>> = {
 const WORDS = Object.keys(VERBS).filter((word) => word !== 'serve-nats');
 
 export const command: CommandDefinition<LabFlags> = {
-  declare: (on: Command) =>
-    declareServices(declareLiveness(on))
-      .argument('[words...]', 'what to do, and the machines it is done to')
-      .usage(`(${WORDS.join(' | ')}) [MACHINE...] [options]`)
-      .option('--name <name>', 'name of the lab (default: lab)')
-      .option('--directory <path>', 'where everything is kept (default: /var/lib/troupe/<name>)')
-      .option('--nodes <number>', 'up: machines that run pods, n1, n2… (default: 3)')
-      .option('--hosts <number>', 'up: machines that run actors, h1, h2… (default: 1)')
-      .option('--nats <number>', 'up: machines that run nats-server, s1…: 1 or 3 (default: 1)')
-      .option('--segments <number>', 'up: networks with a router between them (default: 1)')
-      .option('--shared', 'up: hosts and nats-servers on the machines of nodes')
-      .option('--cpu <quantity>', 'up: processors that each node claims (default: its share of the box)')
-      .option('--memory <quantity>', 'up: memory that each node claims (default: its share of the box)')
-      .option('--image <name>', 'up: serve this image; may be repeated (default: busybox and nginx)', several)
-      .option('--from <machines>', 'cut: only from these; may be repeated', several)
-      .option('--one-way <direction>', 'cut: only what comes in, or only what goes out')
-      .option('--delay <milliseconds>', 'slow: how long each packet is held back, each way (default: 0)')
-      .option('--loss <percent>', 'slow: how many packets are lost, each way (default: 0)')
-      .option(
-        '--process <names>',
-        'kill, pause, resume: only these: agent, containerd, host, nats; may be repeated',
-        several,
-      )
-      .option('--offset <duration>', 'clock: how far ahead, such as 10m; behind: -10m')
-      .option('--full', "disk: nothing more fits on the disk of the machine's nats-server")
-      .option('-o, --output <format>', 'json')
-      .addHelpText('after', EXAMPLES),
+  declare: declareLab,
   async run(session, [word, ...names], flags) {
     const verb = VERBS[word ?? ''];
     if (!verb) {
@@ -164,30 +136,6 @@ export const command: CommandDefinition<LabFlags> = {
     return (await verb(session, names, flags)) ?? 0;
   },
 };
-
-const EXAMPLES = [
-  '',
-  'Examples:',
-  '  # Three machines for pods, two for actors, one for NATS',
-  '  troupe lab up --nodes 3 --hosts 2',
-  '  # n2 is cut off; n3 hears nothing of h1; n1 is far away; everything heals',
-  '  troupe lab cut n2',
-  '  troupe lab cut n3 --from h1 --one-way in',
-  '  troupe lab slow n1 --delay 50 --loss 2',
-  '  troupe lab heal',
-  '  # The power of n1 fails and comes back',
-  '  troupe lab kill n1',
-  '  troupe lab start n1',
-  '  # One process is killed, and started again; another one stands still',
-  '  troupe lab kill n1 --process agent',
-  '  troupe lab pause s1 --process nats',
-  '  # A clock that is wrong, a disk that is full; all is well again',
-  '  troupe lab clock n2 --offset 10m',
-  '  troupe lab disk s1 --full',
-  '  troupe lab heal',
-  '  # A command on a machine',
-  '  troupe lab exec n1 -- ip route',
-].join('\n');
 
 async function up(session: Session, names: string[], flags: LabFlags): Promise<void> {
   if (names.length > 0) throw new UsageError(`unexpected arguments: ${names.join(' ')}`, 'lab');

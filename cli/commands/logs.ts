@@ -15,20 +15,24 @@ export const command: CommandDefinition<LogsFlags> = {
     command
       .argument('[pod...]', 'POD or TYPE/NAME, such as svc/web or deploy/web')
       .usage('[-f] [-p] (POD | TYPE/NAME | -l SELECTOR) [-c CONTAINER] [options]')
-      .option('-f, --follow', 'go on with what is written from now on')
-      .option('-p, --previous', 'of the former run of the container')
-      .option('--tail <lines>', 'only so many of the newest lines; -1 for all (with a selector: 10)')
-      .option('--since <duration>', 'only what is newer than 5s, 2m or 3h')
-      .option('--since-time <time>', 'only what is newer than this time (RFC 3339)')
-      .option('--timestamps', 'put the time in front of each line')
-      .option('-c, --container <name>', 'container of the pod')
-      .option('--all-containers', 'of all containers of the pod')
-      .option('-l, --selector <selector>', 'of the pods that have these labels, as app=web')
-      .option('--prefix', 'put pod and container in front of each line')
-      .option('--limit-bytes <bytes>', 'at most so many bytes of each log')
-      .option('--max-log-requests <number>', 'follow at most so many logs at once', String(MOST_FOLLOWED))
+      .option('-f, --follow', 'stream new log lines')
+      .option('-p, --previous', "print the log of the container's previous run")
+      .option('--tail <lines>', 'number of recent lines to print; -1 for all (default with a selector: 10)')
+      .option('--since <duration>', 'only lines newer than a duration, such as 5s, 2m or 3h')
+      .option('--since-time <time>', 'only lines after this time (RFC 3339)')
+      .option('--timestamps', 'prefix each line with its timestamp')
+      .option('-c, --container <name>', 'container name')
+      .option('--all-containers', 'include all containers of the pod')
+      .option('-l, --selector <selector>', 'label selector, such as app=web')
+      .option('--prefix', 'prefix each line with the pod and container name')
+      .option('--limit-bytes <bytes>', 'maximum bytes to print from each log')
+      .option(
+        '--max-log-requests <number>',
+        'maximum number of logs to follow concurrently',
+        String(MOST_FOLLOWED),
+      )
       .option(...WAIT_FLAG)
-      .option('--ignore-errors', 'go on with the others when one log cannot be read')
+      .option('--ignore-errors', 'continue if a log cannot be read')
       .addHelpText(
         'after',
         [
@@ -36,7 +40,7 @@ export const command: CommandDefinition<LogsFlags> = {
           'Examples:',
           '  # Follow the container "main" of the pod web',
           '  troupe logs -f web -c main',
-          '  # The newest lines of everything labelled app=web',
+          '  # Print recent lines from all pods labelled app=web',
           '  troupe logs -l app=web --all-containers --prefix',
         ].join('\n'),
       );

@@ -26,16 +26,20 @@ const SERVERS = 3;
 export const command: CommandDefinition<NatsFlags> = {
   declare: (on: Command) =>
     on
-      .argument('<action>', 'create, or renew: new certificates, with the kept keys')
-      .argument(
-        '[address...]',
-        'of the three machines, as the others reach them; renew: when one has changed',
+      .argument('<action>', 'create, or renew to reissue certificates with the existing keys')
+      .argument('[address...]', 'addresses of the three machines; for renew, only if one has changed')
+      .requiredOption('--directory <path>', 'output directory for the server configurations and keys')
+      .option('--port <number>', 'create: client port (TLS)', '4222')
+      .option('--route-port <number>', 'create: port for routes between the servers', '6222')
+      .option(
+        '--install-directory <path>',
+        "path of the server's directory on each machine",
+        '/var/lib/troupe-nats',
       )
-      .requiredOption('--directory <path>', 'where the folders of the servers and the keys are made')
-      .option('--port <number>', 'create: where the servers listen, over TLS', '4222')
-      .option('--route-port <number>', 'create: where they listen to each other', '6222')
-      .option('--install-directory <path>', 'where its folder lies on each machine', '/var/lib/troupe-nats')
-      .option('--sync-always', 'create: each write on disk before it is acknowledged (nats-server 2.10)'),
+      .option(
+        '--sync-always',
+        'create: sync every write to disk before acknowledging it (nats-server 2.10+)',
+      ),
   run: async (session, [action, ...hosts], flags) => {
     const lines = await actionNamed(action!)(session, hosts, flags);
     for (const line of lines) session.io.stdout.write(`${line}\n`);

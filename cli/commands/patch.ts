@@ -26,10 +26,10 @@ export const command: CommandDefinition<PatchCommandOptions> = {
       .usage('(TYPE NAME | TYPE/NAME) (-p PATCH | --patch-file FILE) [options]')
       .option('-p, --patch <patch>', 'the patch, as JSON or YAML')
       .option('--patch-file <file>', 'file with the patch; - for standard input')
-      .option('--type <type>', 'kind of the patch: merge (RFC 7386)', 'merge')
-      .option('--subresource <name>', 'patch this part alone: status')
-      .option('--dry-run [mode]', 'none or server (checks there); stores nothing')
-      .option('-o, --output <format>', 'print the object: json, yaml or name')
+      .option('--type <type>', 'patch type: merge (RFC 7386)', 'merge')
+      .option('--subresource <name>', 'subresource to patch: status')
+      .option('--dry-run [mode]', 'none, or server to validate without storing')
+      .option('-o, --output <format>', 'output format: json, yaml or name')
       .addHelpText(
         'after',
         [
@@ -38,7 +38,7 @@ export const command: CommandDefinition<PatchCommandOptions> = {
           '  # Label a pod',
           `  troupe patch pod web -p '{"metadata":{"labels":{"tier":"front"}}}'`,
           '',
-          '  # Meet a readiness gate',
+          '  # Satisfy a readiness gate',
           '  troupe patch pod web --subresource=status \\',
           `    -p '{"status":{"conditions":[{"type":"example.com/ready","status":"True"}]}}'`,
         ].join('\n'),

@@ -35,7 +35,7 @@ export const command: CommandDefinition<ForwardFlags> = {
           '  troupe port-forward pod/web 8080:80',
           '  # Listen on a free port',
           '  troupe port-forward web :80',
-          '  # Forwarding to what the port http of the service web leads to, on one of its pods',
+          '  # Forward to a pod behind port "http" of service web',
           '  troupe port-forward svc/web 8080:http',
         ].join('\n'),
       );

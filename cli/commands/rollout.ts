@@ -47,21 +47,21 @@ export const command: CommandDefinition<RolloutOptions> = {
     command
       .argument('[args...]')
       .usage('(status | history | undo | restart | pause | resume) (KIND [NAME...] | KIND/NAME...) [options]')
-      .option('-l, --selector <labels>', 'the objects with these labels; without names and labels: all')
-      .option('-w, --watch [watch]', 'status: go on until it is done', 'true')
-      .option('--timeout <duration>', 'status: give up after so long; 0 waits for ever', '0')
-      .option('--revision <number>', 'status: of this one alone; history: its template', '0')
-      .option('--to-revision <number>', 'undo: back to this one; 0: to the one before', '0')
-      .option('-o, --output <format>', 'print the objects, of history the ReplicaSets: json, yaml or name')
+      .option('-l, --selector <labels>', 'label selector (default without names: all objects)')
+      .option('-w, --watch [watch]', 'status: wait until the rollout finishes', 'true')
+      .option('--timeout <duration>', 'status: maximum time to wait; 0 means no limit', '0')
+      .option('--revision <number>', 'status: the revision to wait for; history: the revision to show', '0')
+      .option('--to-revision <number>', 'undo: the revision to restore; 0 means the previous one', '0')
+      .option('-o, --output <format>', 'output format: json, yaml or name (history prints the ReplicaSets)')
       .addHelpText(
         'after',
         [
           '',
           'Examples:',
-          '  # Wait until the newest template runs everywhere',
+          '  # Wait for the rollout to finish',
           '  troupe rollout status deploy/web',
           '',
-          '  # Back to the template before',
+          '  # Roll back to the previous revision',
           '  troupe rollout undo deploy/web',
         ].join('\n'),
       );

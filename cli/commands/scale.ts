@@ -21,21 +21,21 @@ export const command: CommandDefinition<ScaleCommandOptions> = {
     command
       .argument('[resources...]', 'KIND NAME... or KIND/NAME...')
       .usage('--replicas=COUNT (KIND NAME... | KIND/NAME... | KIND -l LABELS | KIND --all) [options]')
-      .option('--replicas <count>', 'how many pods there are to be; required')
-      .option('--current-replicas <count>', 'only if it is to have so many now')
-      .option('--resource-version <version>', 'only if it has not changed since')
-      .option('-l, --selector <labels>', 'the objects with these labels')
+      .option('--replicas <count>', 'desired replica count (required)')
+      .option('--current-replicas <count>', 'scale only if spec.replicas equals this count')
+      .option('--resource-version <version>', 'scale only if the resource version matches')
+      .option('-l, --selector <labels>', 'label selector, such as app=web')
       .option('--all', 'all objects of the kind in the namespace')
-      .option('-o, --output <format>', 'print the objects: json, yaml or name')
+      .option('-o, --output <format>', 'output format: json, yaml or name')
       .addHelpText(
         'after',
         [
           '',
           'Examples:',
-          '  # Five pods of deployment "web"',
+          '  # Scale deployment "web" to five replicas',
           '  troupe scale deploy/web --replicas=5',
           '',
-          '  # Three, if it is two now',
+          '  # Scale to three replicas only if it has two',
           '  troupe scale deploy/web --current-replicas=2 --replicas=3',
         ].join('\n'),
       );

@@ -20,19 +20,19 @@ export const command: CommandDefinition<TaintOptions> = {
     command
       .argument('[args...]')
       .usage('nodes (NAME... | -l LABELS | --all) KEY=VALUE:EFFECT... KEY:EFFECT-... KEY-... [options]')
-      .option('-l, --selector <labels>', 'the nodes with these labels')
+      .option('-l, --selector <labels>', 'label selector for nodes')
       .option('--all', 'all nodes')
-      .option('--overwrite', 'change a taint that is there already')
-      .option('--dry-run [mode]', 'none or server (checks there); stores nothing')
+      .option('--overwrite', 'replace an existing taint')
+      .option('--dry-run [mode]', 'none, or server to validate without storing')
       .addHelpText(
         'after',
         [
           '',
           'Examples:',
-          '  # Keep pods off node "n1" that do not bear it, and drive away who is there',
+          '  # Taint node "n1", evicting pods without a matching toleration',
           '  troupe taint nodes n1 upkeep=now:NoExecute',
           '',
-          '  # Take that away again',
+          '  # Remove the taint',
           '  troupe taint nodes n1 upkeep-',
         ].join('\n'),
       );

@@ -29,18 +29,14 @@ export const command: CommandDefinition<TokenFlags> = {
   declare: (on: Command) =>
     on
       .argument('<action>', 'create, list or delete')
-      .argument('[id...]', 'delete: the tokens')
-      .option('--directory <path>', 'where up keeps the cluster (default: /var/lib/troupe/<cluster>)')
-      .option('--role <role>', 'create: what joins by it: node or host', 'node')
-      .option('--ttl <duration>', 'create: how long it can be used', '24h')
-      .option('--uses <number>', 'create: how many machines may join by it', '1')
-      .option(
-        '--credential-ttl <duration>',
-        'create: how long a credential lasts unless it is renewed',
-        '720h',
-      )
-      .option('--signs', 'create: the host that joins gets the keys of the cluster, and lets others join')
-      .option('-o, --output <format>', 'json'),
+      .argument('[id...]', 'delete: token IDs')
+      .option('--directory <path>', 'state directory (default for root: /var/lib/troupe/<cluster>)')
+      .option('--role <role>', 'create: role of the joining machine, node or host', 'node')
+      .option('--ttl <duration>', 'create: token lifetime', '24h')
+      .option('--uses <number>', 'create: number of machines that can join', '1')
+      .option('--credential-ttl <duration>', 'create: lifetime of each issued credential', '720h')
+      .option('--signs', "create: give the joining host the cluster's signing keys")
+      .option('-o, --output <format>', 'output format: json'),
   run: async (session, [action, ...ids], flags) => {
     const { io, globals } = session;
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;

@@ -21,22 +21,22 @@ export const command: CommandDefinition<TopOptions> = {
   declare(command) {
     command
       .argument('<kind>', 'pods or nodes')
-      .argument('[name]', 'of this one alone')
+      .argument('[name]', 'pod or node name')
       .usage('(pods | nodes) [NAME | -l SELECTOR] [options]')
-      .option('-A, --all-namespaces', 'pods of all namespaces')
-      .option('--containers', 'each container of the pods')
-      .option('-l, --selector <labels>', 'only of those with these labels')
-      .option('--sort-by <column>', 'the largest first: cpu or memory')
-      .option('--no-headers', 'leave out the headers')
-      .option('-o, --output <format>', 'json or yaml')
+      .option('-A, --all-namespaces', 'include all namespaces')
+      .option('--containers', 'show usage per container')
+      .option('-l, --selector <labels>', 'label selector, such as app=web')
+      .option('--sort-by <column>', 'sort in descending order by cpu or memory')
+      .option('--no-headers', 'omit the header row')
+      .option('-o, --output <format>', 'output format: json or yaml')
       .addHelpText(
         'after',
         [
           '',
           'Examples:',
-          '  # The containers of all pods, the hungriest first',
+          '  # List all containers by memory usage',
           '  troupe top pods -A --containers --sort-by memory',
-          '  # How busy the nodes are',
+          '  # Show node usage',
           '  troupe top nodes',
         ].join('\n'),
       );

@@ -18,8 +18,8 @@ export const command: CommandDefinition<VersionOptions> = {
     command
       .argument('[args...]')
       .usage('[options]')
-      .option('--client', 'of this program only, without asking the cluster')
-      .option('-o, --output <format>', 'json or yaml')
+      .option('--client', 'print only the client version')
+      .option('-o, --output <format>', 'output format: json or yaml')
       .addHelpText('after', ['', 'Examples:', '  troupe version --client -o json'].join('\n'));
   },
   async run(session, args, options) {

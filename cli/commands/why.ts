@@ -16,7 +16,7 @@ export const command: CommandDefinition<WhyOptions> = {
     command
       .argument('<pod...>', 'pod/NAME')
       .usage('pod/NAME [options]')
-      .option('-o, --output <format>', 'json or yaml')
+      .option('-o, --output <format>', 'output format: json or yaml')
       .addHelpText(
         'after',
         [

@@ -10,7 +10,7 @@ export interface ApiFlags {
 export function declareApi(on: Command): Command {
   return on.option(
     '--api-listen <address[:port]>',
-    'let kubectl on other machines, and pods, reach the Kubernetes API here (default: this machine alone)',
+    'expose the Kubernetes API to other machines and pods on this address (default: loopback only)',
   );
 }
 

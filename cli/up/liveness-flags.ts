@@ -16,9 +16,9 @@ export function declareLiveness(on: Command): Command {
   return on
     .option(
       '--node-monitor-grace-period <duration>',
-      'a node is lost after so long without a word (default: 40s)',
+      'time without a heartbeat before a node is marked unreachable (default: 40s)',
     )
-    .option('--node-eviction-rate <number>', 'lost nodes a second whose pods are let go (default: 0.1)');
+    .option('--node-eviction-rate <number>', 'failed nodes per second whose pods are evicted (default: 0.1)');
 }
 
 /** Undefined when none is given: Kubernetes'. */

@@ -34,26 +34,32 @@ export function declareNodeLimits(on: Command): Command {
   return on
     .option(
       '--node-ip <address>',
-      'of this machine, by which other machines reach it (default: that of the default route)',
+      'IP address that the node advertises (default: the address of the default route)',
     )
-    .option('--container-log-max-size <quantity>', 'put a log aside that is larger (default: 10Mi)')
-    .option('--container-log-max-files <number>', "files of a container's log that are kept (default: 5)")
-    .option('--pod-max-pids <number>', 'processes that one pod may have; -1: as many as the machine')
-    .option('--image-gc-high-threshold <percent>', 'remove unused images from a fuller disk (default: 85)')
-    .option('--image-gc-low-threshold <percent>', '…until it is no fuller than this (default: 80)')
+    .option('--container-log-max-size <quantity>', 'size at which a container log is rotated (default: 10Mi)')
+    .option('--container-log-max-files <number>', 'log files to keep per container (default: 5)')
+    .option('--pod-max-pids <number>', 'maximum processes per pod; -1 means no limit')
+    .option(
+      '--image-gc-high-threshold <percent>',
+      'disk usage that starts image garbage collection (default: 85)',
+    )
+    .option(
+      '--image-gc-low-threshold <percent>',
+      'disk usage at which image garbage collection stops (default: 80)',
+    )
     .option(
       '--eviction-hard <thresholds>',
-      'evict pods below these, such as memory.available<100Mi,nodefs.available<10%',
+      'eviction thresholds, such as memory.available<100Mi,nodefs.available<10%',
     )
     .option(
       '--eviction-pressure-transition-period <duration>',
-      'a pressure holds on for so long (default: 5m)',
+      'time before a pressure condition is cleared (default: 5m)',
     )
     .option(
       '--system-reserved <quantities>',
-      'of the machine, for its own programs, such as cpu=200m,memory=500Mi,ephemeral-storage=1Gi,pid=1000',
+      'resources reserved for the system, such as cpu=200m,memory=500Mi,ephemeral-storage=1Gi,pid=1000',
     )
-    .option('--kube-reserved <quantities>', 'the same for Troupe and the container runtime');
+    .option('--kube-reserved <quantities>', 'resources reserved for Troupe and the container runtime');
 }
 
 /** Undefined when it is not given: that of the default route. */

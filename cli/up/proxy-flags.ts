@@ -17,9 +17,9 @@ export function declareProxy(on: Command): Command {
   return on
     .option(
       '--proxy-mode <mode>',
-      `what leads packets of services: ${PROXY_MODES.join(', ')} (default: auto, ipvs where it can be, else nftables)`,
+      `Service proxy backend: ${PROXY_MODES.join(', ')} (default: auto, which prefers ipvs)`,
     )
-    .option('--ipvs-scheduler <name>', `how ip_vs chooses the pod: ${SCHEDULERS.join(', ')} (default: rr)`);
+    .option('--ipvs-scheduler <name>', `IPVS scheduler: ${SCHEDULERS.join(', ')} (default: rr)`);
 }
 
 /** Undefined when none is given. */

@@ -6,10 +6,7 @@ import { UsageError } from '../errors.ts';
 const MOST = 5;
 
 export function declareReplicas(on: Command): Command {
-  return on.option(
-    '--replicas <number>',
-    'NATS servers that keep each write: 1, 3 or 5 (default: 3 where NATS is a cluster)',
-  );
+  return on.option('--replicas <number>', 'JetStream replicas: 1, 3 or 5 (default: 3 on a NATS cluster)');
 }
 
 /** Errors: a UsageError for what is no number of copies; an even one outlives no more losses than one less. */

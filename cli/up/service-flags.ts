@@ -17,19 +17,19 @@ export function declareServices(on: Command): Command {
   return on
     .option(
       '--cluster-cidr <network>',
-      'addresses of pods, fixed when the cluster is created (default: 10.244.0.0/16)',
+      'pod IP range, fixed when the cluster is created (default: 10.244.0.0/16)',
     )
     .option(
       '--service-cluster-ip-range <network>',
-      'addresses of services, settled when the cluster begins (default: 10.96.0.0/16)',
+      'Service IP range, fixed when the cluster is created (default: 10.96.0.0/16)',
     )
     .option(
       '--service-node-port-range <ports>',
-      'node ports of services, settled when the cluster begins (default: 30000-32767)',
+      'node port range, fixed when the cluster is created (default: 30000-32767)',
     )
     .option(
       '--load-balancer-pool <addresses>',
-      'networks or ranges for services of type LoadBalancer, where configmap kube-system/load-balancer has none',
+      'CIDRs or ranges for LoadBalancer Services, unless ConfigMap kube-system/load-balancer exists',
     );
 }
 

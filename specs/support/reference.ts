@@ -1,4 +1,4 @@
-// Makes the reference documentation from the code: subjects and messages from the codecs, errors from their table.
+// Generates the API reference pages from the codecs, message tables and error table.
 import * as t from 'io-ts';
 import {
   API_MESSAGES,
@@ -13,10 +13,10 @@ import { markdownOf } from '../../schemas/docs.ts';
 import { ERRORS } from '../../schemas/errors.ts';
 import { KINDS } from '../../schemas/kinds.ts';
 
-const MADE =
-  '<!-- Made from the code by specs/unit/reference.spec.ts; UPDATE_REFERENCE=1 writes it anew. -->\n';
+/** Markdown by path, relative to `docs/reference`. */
+export type Pages = Record<string, string>;
 
-function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
+export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const line = (cells: readonly string[]) =>
     `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |\n`;
   return line(head) + line(head.map(() => '---')) + rows.map(line).join('');
@@ -27,74 +27,132 @@ function bodyText(body: t.Any | string | undefined): string {
   return typeof body === 'string' ? body : `[${body.name}](#${body.name.toLowerCase()})`;
 }
 
-function messages(rows: readonly MessageRow[]): string {
+function messageTable(rows: readonly MessageRow[]): string {
   return table(
-    ['subject', 'from', 'body', 'answer', 'meaning'],
+    ['Subject', 'Sender', 'Body', 'Reply', 'Description'],
     rows.map((row) => [`\`${row.subject}\``, row.from, bodyText(row.body), bodyText(row.answer), row.about]),
   );
 }
 
+function factTable(rows: readonly MessageRow[]): string {
+  return table(
+    ['Subject', 'Sender', 'Data', 'Description'],
+    rows.map((row) => [`\`${row.subject}\``, row.from, bodyText(row.body), row.about]),
+  );
+}
+
+const CONVENTIONS = `Bodies are JSON. In a subject, \`_\` stands for an empty namespace or name. A dot in a name is written as \`_\`,
+and any other character that NATS disallows as \`=XX\`. A write is acknowledged after it is stored. An [error](errors.md)
+reply has a Kubernetes \`Status\` body and the NATS micro error headers.
+`;
+
 const STREAMS = `## Streams
 
-A request that opens a stream may carry \`Troupe-Window\`: the bytes of one channel that its sender takes unread (default
-1048576). The node answers on the reply subject, the client speaks on \`<reply>.in\`, after the node's first message. Who
-refuses, ends the stream at once. Bytes are raw, at most 128 KiB a message; all else is in headers:
+A request that opens a stream can set \`Troupe-Window\`, the number of unread bytes that the client accepts per channel
+(default 1048576). The node sends on the reply subject. After the node's first message, the client sends on \`<reply>.in\`.
+A rejected request ends the stream at once. Bodies are raw bytes, at most 128 KiB per message.
 
-| message | headers | meaning |
+| Message | Headers | Description |
 | --- | --- | --- |
-| accept | \`Troupe-Sequence: 1\`, \`Troupe-Window\` | the node is ready; what each of its channels takes unread |
-| bytes | \`Troupe-Sequence\`, \`Troupe-Channel\`, perhaps \`Troupe-Close: 1\` | the body; \`Close\`: nothing more comes in this channel |
-| credit | \`Troupe-Last\`, \`Troupe-Channel\`, \`Troupe-Credit\` | bytes of it read in all; a window beyond that may be sent |
-| alive | \`Troupe-Last\` | said every 5 s; 15 s of silence end the stream |
-| end | \`Troupe-Sequence\`, \`Troupe-End\` | \`ok\` with the result as a JSON body, or a Status; a client that leaves says \`ok\` |
+| accept | \`Troupe-Sequence: 1\`, \`Troupe-Window\` | The node is ready, with this window per channel. |
+| bytes | \`Troupe-Sequence\`, \`Troupe-Channel\`, optional \`Troupe-Close: 1\` | Data. \`Troupe-Close\` closes the channel. |
+| credit | \`Troupe-Last\`, \`Troupe-Channel\`, \`Troupe-Credit\` | Total bytes read. The peer can send one window beyond that. |
+| alive | \`Troupe-Last\` | Sent every 5 s. The stream fails after 15 s without a message. |
+| end | \`Troupe-Sequence\`, \`Troupe-End\` | \`ok\` with a JSON result, or a Status. A client sends \`ok\` to disconnect. |
 
-\`Troupe-Sequence\` counts each side's messages from 1 and \`Troupe-Last\` repeats the newest number. A number that has been
-seen is dropped; a gap ends the stream with \`STREAM_BROKEN\`. Whoever only wants to look at a short log needs none of this:
+\`Troupe-Sequence\` numbers each side's messages from 1, and \`Troupe-Last\` repeats the latest number. Duplicates are dropped,
+and a gap ends the stream with \`STREAM_BROKEN\`. A short log needs no flow control:
 \`nats req troupe.dev.api.logs.pods.default.web '{}' --replies=0 --reply-timeout=2s\`.
 `;
 
-const FACTS = `## Facts
-
-CloudEvents of type \`dev.troupe.<kind>.<fact>\`, news that may be lost. \`data\` has \`uid\`, \`revision\` and \`state\`, and:
+const FACTS = `Facts are CloudEvents of type \`dev.troupe.<kind>.<fact>\`, and can be lost. Their \`data\` contains \`uid\`,
+\`revision\`, \`state\` and the fields below.
 `;
 
-/** `docs/reference/subjects.md` */
-export function subjectsReference(): string {
-  const families = Object.entries(SUBJECTS).map(([name, { form, about }]) => [name, `\`${form}\``, about]);
-  const headers = Object.entries(HEADER).map(([name, header]) => [`\`${header}\``, name]);
-  const codecs = [...NODE_MESSAGES, ...MAIL_MESSAGES, ...FACT_MESSAGES]
-    .flatMap(({ body, answer }) => [body, answer])
-    .filter((codec): codec is t.Any => codec instanceof t.Type);
-  const shapes = [...new Set(codecs)].map((codec) => markdownOf(codec, { level: 3 }));
-  const seen = new Set<string>();
-  const once = shapes
-    .flatMap((text) => text.split(/\n(?=### )/))
-    .filter((section) => {
-      const title = section.split('\n')[0]!;
-      return seen.has(title) ? false : seen.add(title);
-    });
-  return [
-    `${MADE}\n# Subjects and messages\n`,
-    'Bodies are JSON. `_` stands for an empty namespace or name; a dot in a name is written `_`, any other character',
-    'that NATS refuses `=XX`. An error is answered as a Kubernetes `Status` (see [errors](errors.md)) and in the headers',
-    'of NATS micro services. A change is answered after it is stored.\n',
-    `## Families\n\n${table(['family', 'subject', 'meaning'], families)}`,
-    `## Headers\n\n${table(['header', 'name in code'], headers)}`,
-    STREAMS,
-    `## The public door\n\n${messages(API_MESSAGES)}`,
-    `## To a node\n\n${messages(NODE_MESSAGES)}`,
-    `## To an actor's mailbox\n\n${messages(MAIL_MESSAGES)}`,
-    FACTS,
-    table(
-      ['subject', 'from', 'data', 'meaning'],
-      FACT_MESSAGES.map((row) => [`\`${row.subject}\``, row.from, bodyText(row.body), row.about]),
-    ),
-    `## Shapes\n\n${once.map((section) => section.trim()).join('\n\n')}\n`,
-  ].join('\n');
+/** One Markdown section per struct in a codec, by type name. */
+function typeSections(codec: t.Any): [name: string, text: string][] {
+  return markdownOf(codec)
+    .split(/^(?=## )/m)
+    .filter((section) => section !== '')
+    .map((section) => [/^## (.*)/.exec(section)![1]!, `${section.trim()}\n`]);
 }
 
-/** `docs/reference/errors.md` */
-export function errorsReference(): string {
+/** Documents each type on the first page that uses it, and links to it from later pages. */
+class TypeIndex {
+  readonly #pages = new Map<string, string>();
+
+  /** Returns `intro` followed by the types that no earlier page has. */
+  render(path: string, intro: string, codecs: readonly t.Any[]): string {
+    const links = new Map<string, string>();
+    const sections = [intro];
+    for (const [name, text] of codecs.flatMap(typeSections)) {
+      if (links.has(name)) continue;
+      // The text above the table describes the referring field, so it does not identify the type.
+      const key = name + text.slice(text.indexOf('\n| '));
+      const page = this.#pages.get(key) ?? path;
+      this.#pages.set(key, page);
+      if (page === path) sections.push(text);
+      links.set(name, `[${name}](${page === path ? '' : `../${page}`}#${name.toLowerCase()})`);
+    }
+    return sections
+      .join('\n')
+      .replace(/\[(\w+)\]\(#\w+\)/g, (link, name) => links.get(name) ?? link)
+      .replace(/(?<=^\| `\w+` \| (?:list of |map of )?)\w+(?= \|)/gm, (name) => links.get(name) ?? name)
+      .replaceAll('(#streams)', '(../subjects.md#streams)');
+  }
+}
+
+function objectPages(types: TypeIndex): Pages {
+  const pages: Pages = {};
+  const rows = KINDS.map(({ kind, apiVersion, codec }) => {
+    const path = `objects/${kind.toLowerCase()}.md`;
+    pages[path] = types.render(path, `# ${kind} (${apiVersion})\n`, [codec]);
+    return [`[${kind}](${path})`, `\`${apiVersion}\``];
+  });
+  const intro = 'Troupe serves these kinds. [Limits](../limits.md) lists unsupported fields.\n';
+  return { ...pages, 'objects.md': `# Objects\n\n${intro}\n${table(['Kind', 'API version'], rows)}` };
+}
+
+function subjectPages(types: TypeIndex): Pages {
+  const pages: Pages = {};
+  const links: string[] = [];
+  const add = (name: string, title: string, rows: readonly MessageRow[], text = messageTable(rows)): void => {
+    const path = `subjects/${name}.md`;
+    const codecs = rows
+      .flatMap(({ body, answer }) => [body, answer])
+      .filter((codec): codec is t.Any => codec instanceof t.Type);
+    pages[path] = types.render(path, `# ${title}\n\n${text}`, codecs);
+    links.push(`- [${title}](${path})\n`);
+  };
+  add('facts', 'Facts', FACT_MESSAGES, `${FACTS}\n${factTable(FACT_MESSAGES)}`);
+  add('agent', 'Messages to agents and provisioners', NODE_MESSAGES);
+  for (const resource of new Set(MAIL_MESSAGES.map(recipientOf))) {
+    add(
+      resource,
+      `Messages to ${resource}`,
+      MAIL_MESSAGES.filter((row) => recipientOf(row) === resource),
+    );
+  }
+  const families = Object.entries(SUBJECTS).map(([name, { form, about }]) => [name, `\`${form}\``, about]);
+  const headers = Object.entries(HEADER).map(([name, header]) => [`\`${header}\``, name]);
+  pages['subjects.md'] = [
+    `# Subjects and messages\n\n${CONVENTIONS}`,
+    `## API\n\n${messageTable(API_MESSAGES)}`,
+    `## Facts and internal messages\n\n${links.join('')}`,
+    `## Subject families\n\n${table(['Family', 'Subject', 'Description'], families)}`,
+    `## Headers\n\n${table(['Header', 'Name in code'], headers)}`,
+    STREAMS,
+  ].join('\n');
+  return pages;
+}
+
+function recipientOf({ subject }: MessageRow): string {
+  const resource = /<shard>\.(\w+)/.exec(subject)?.[1];
+  if (resource === undefined) throw new Error(`no resource in mailbox subject ${subject}`);
+  return resource;
+}
+
+function errorsPage(): string {
   const rows = Object.entries(ERRORS).map(([code, { reason, http, retry, about }]) => [
     `\`${code}\``,
     reason,
@@ -102,43 +160,12 @@ export function errorsReference(): string {
     retry ? 'yes' : '',
     about,
   ]);
-  const intro =
-    'Every error travels as a Kubernetes `Status`; its `details.troupeCode` is one of these codes.\n';
-  return `${MADE}\n# Errors\n\n${intro}\n${table(['code', 'reason', 'HTTP', 'ask again', 'meaning'], rows)}`;
+  const intro = 'Every error is a Kubernetes `Status` with one of these codes in `details.troupeCode`.\n';
+  return `# Errors\n\n${intro}\n${table(['Code', 'Reason', 'HTTP', 'Retryable', 'Description'], rows)}`;
 }
 
-/** `docs/reference/objects.md`: a shape that several kinds have stands with the first of them, and is linked to. */
-export function objectsReference(): string {
-  const headings: string[] = [];
-  /** As GitHub makes them: a heading that was there before gets a number. */
-  const anchorOf = (heading: string) => {
-    const count = headings.filter((other) => other === heading).length;
-    headings.push(heading);
-    return `${heading.toLowerCase()}${count === 0 ? '' : `-${count}`}`;
-  };
-  const told = new Map<string, string>();
-  const kinds = KINDS.map((kind) => {
-    anchorOf(kind.kind);
-    const anchors = new Map<string, string>();
-    const sections = markdownOf(kind.codec)
-      .split(/^(?=## )/m)
-      .filter((section) => {
-        const name = /^## (.*)/.exec(section)![1]!;
-        // What stands between heading and table is about the field that was met first.
-        const shape = name + section.slice(section.indexOf('| field'));
-        const isNew = !told.has(shape);
-        if (isNew) told.set(shape, anchorOf(name));
-        anchors.set(name, told.get(shape)!);
-        return isNew;
-      });
-    const linked = sections.map((section) =>
-      section
-        .trim()
-        .replace(/^(\| `\w+` \| (?:list of |map of )?)(\w+)(?= \|)/gm, (cell, before, type) =>
-          anchors.has(type) ? `${before}[${type}](#${anchors.get(type)})` : cell,
-        ),
-    );
-    return [`# ${kind.kind}`, ...linked].join('\n\n');
-  });
-  return `${MADE}\n${kinds.join('\n\n')}\n`;
+/** The pages for objects, subjects and errors. */
+export function apiReference(): Pages {
+  const types = new TypeIndex();
+  return { ...objectPages(types), ...subjectPages(types), 'errors.md': errorsPage() };
 }

@@ -127,6 +127,19 @@ describe('help', () => {
     expect(out).toContain(`Usage: troupe ${name} `);
     expect(rig.contexts).toEqual([]);
   });
+  test('groups commands by topic', async () => {
+    const { out } = await rig.run('--help');
+    expect(out).toMatch(/^Cluster Commands:\n {2}up /m);
+    expect(out).toMatch(/^Workload Commands:\n {2}expose .*\n {2}scale /m);
+    expect(out).not.toMatch(/^Commands:/m);
+  });
+  test('of a lab verb shows only the flags that apply to it', async () => {
+    const { code, out } = await rig.run('lab cut --help');
+    expect(code).toBe(0);
+    expect(out).toMatch(/^Usage: troupe lab cut .*--one-way.*--directory/s);
+    expect(out).not.toContain('--nodes');
+    expect((await rig.run('lab --nodes 0 up')).err).toContain('invalid argument "0" for "--nodes"');
+  });
   const OWN = [
     'get',
     'describe',

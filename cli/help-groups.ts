@@ -1,0 +1,37 @@
+// The topics under which `troupe --help` and the CLI reference list the commands.
+import type { CommandRow } from './command.ts';
+
+const GROUPS: Readonly<Record<string, readonly string[]>> = {
+  'Cluster Commands': ['up', 'stop', 'down', 'backup', 'restore', 'doctor', 'systemd-unit'],
+  'Resource Commands': ['get', 'apply', 'create', 'patch', 'delete', 'label', 'annotate'],
+  'Workload Commands': ['expose', 'scale', 'rollout'],
+  'Debugging Commands': [
+    'describe',
+    'logs',
+    'exec',
+    'attach',
+    'cp',
+    'port-forward',
+    'why',
+    'top',
+    'events',
+    'facts',
+  ],
+  'Node Maintenance Commands': ['cordon', 'uncordon', 'drain', 'taint'],
+  'Multi-Machine Commands': ['nats', 'token', 'credential', 'host', 'node'],
+  'Testing Commands': ['demo', 'lab'],
+};
+
+/** The heading of commands that belong to no topic. */
+export const OTHER_GROUP = 'Other Commands';
+
+/** Returns each heading with its commands, in display order. */
+export function groupCommands(rows: readonly CommandRow[]): [heading: string, rows: CommandRow[]][] {
+  const headings = Object.keys(GROUPS);
+  const headingOf = ({ name }: CommandRow): string =>
+    headings.find((heading) => GROUPS[heading]!.includes(name)) ?? OTHER_GROUP;
+  return [...headings, OTHER_GROUP].map((heading) => [
+    heading,
+    rows.filter((row) => headingOf(row) === heading),
+  ]);
+}
