@@ -6,7 +6,7 @@ export const command = changeCommand({
   what: 'annotation',
   field: 'annotations',
   example:
-    '  # Note something on pod "web", and take the note "old" away\n  troupe annotate pod web owner=ann old-',
+    '  # Set the annotation "owner" and remove "old"\n  troupe annotate pod web owner=ann old-',
   done: () => 'annotated',
   clash: (present) => {
     const all = present.map(([key, value]) => `'${key}' already has a value (${value})`).join(', ');

@@ -3,7 +3,7 @@ import { schedulingCommand } from '../nodes.ts';
 
 export const command = schedulingCommand({
   verb: 'cordon',
-  nodes: 'what takes no new pods',
+  nodes: 'nodes to cordon',
   example: 'Mark node "n1" as unschedulable',
   isSchedulable: false,
 });

@@ -5,7 +5,7 @@ export const command = changeCommand({
   verb: 'label',
   what: 'label',
   field: 'labels',
-  example: '  # Say where node "n1" is, and take the label "old" away\n  troupe label nodes n1 zone=a old-',
+  example: '  # Set the label "zone" and remove "old"\n  troupe label nodes n1 zone=a old-',
   done: ({ set, remove }, isChanged) => {
     if (!isChanged) return 'not labeled';
     return Object.keys(set).length === 0 && remove.length > 0 ? 'unlabeled' : 'labeled';

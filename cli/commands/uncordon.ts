@@ -3,7 +3,7 @@ import { schedulingCommand } from '../nodes.ts';
 
 export const command = schedulingCommand({
   verb: 'uncordon',
-  nodes: 'what takes new pods again',
+  nodes: 'nodes to uncordon',
   example: 'Mark node "n1" as schedulable',
   isSchedulable: true,
 });

@@ -24,6 +24,7 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
 
 function bodyText(body: t.Any | string | undefined): string {
   if (body === undefined) return '`{ accepted }`';
+  if (body instanceof t.UnionType) return body.types.map(bodyText).join(' or ');
   return typeof body === 'string' ? body : `[${body.name}](#${body.name.toLowerCase()})`;
 }
 
