@@ -60,7 +60,12 @@ async function programOf(
   const program = new Command('troupe');
   program
     .description('Troupe runs containers on a cluster of machines: Kubernetes objects as actors over NATS.')
-    .configureHelp({ showGlobalOptions: true, helpWidth: 110, subcommandTerm: (sub) => sub.name() })
+    .configureHelp({
+      showGlobalOptions: true,
+      sortOptions: true,
+      helpWidth: 110,
+      subcommandTerm: (sub) => sub.name(),
+    })
     .addHelpText('after', "\nUse 'troupe <command> --help' for more information about a command.");
   addGlobals(program);
   settle(program, world);

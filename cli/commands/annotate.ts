@@ -5,8 +5,7 @@ export const command = changeCommand({
   verb: 'annotate',
   what: 'annotation',
   field: 'annotations',
-  example:
-    '  # Set the annotation "owner" and remove "old"\n  troupe annotate pod web owner=ann old-',
+  example: '  # Set the annotation "owner" and remove "old"\n  troupe annotate pod web owner=ann old-',
   done: () => 'annotated',
   clash: (present) => {
     const all = present.map(([key, value]) => `'${key}' already has a value (${value})`).join(', ');

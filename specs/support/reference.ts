@@ -24,7 +24,6 @@ export function table(head: readonly string[], rows: readonly (readonly string[]
 
 function bodyText(body: t.Any | string | undefined): string {
   if (body === undefined) return '`{ accepted }`';
-  if (body instanceof t.UnionType) return body.types.map(bodyText).join(' or ');
   return typeof body === 'string' ? body : `[${body.name}](#${body.name.toLowerCase()})`;
 }
 
@@ -72,6 +71,15 @@ const FACTS = `Facts are CloudEvents of type \`dev.troupe.<kind>.<fact>\`, and c
 
 /** One Markdown section per struct in a codec, by type name. */
 function typeSections(codec: t.Any): [name: string, text: string][] {
+  if (codec instanceof t.UnionType) {
+    // The members of a union are anonymous, so their tables share the union's heading.
+    const members = (codec.types as t.Any[]).map(typeSections);
+    const tables = members.map(([own]) => own![1].replace(/^.*\n\n/, '')).join('\nOr:\n\n');
+    return [
+      [codec.name, `## ${codec.name}\n\n${tables}`],
+      ...members.flatMap((sections) => sections.slice(1)),
+    ];
+  }
   return markdownOf(codec)
     .split(/^(?=## )/m)
     .filter((section) => section !== '')
