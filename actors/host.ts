@@ -192,5 +192,8 @@ async function createFirst(
   await create('configmaps', pool);
   const [wanted, is] = [poolTextIn(pool), poolTextIn(view.get(POOL_KEY)?.record.object)];
   if (is === undefined || is === wanted) return;
-  world.trace.log('warn', 'the pool of the load balancer is another: its ConfigMap counts', { wanted, is });
+  world.trace.log('warn', 'ignoring the configured load balancer pool: its ConfigMap takes precedence', {
+    wanted,
+    is,
+  });
 }

@@ -33,7 +33,12 @@ export async function* answers(
   const take = (message: Message) => {
     heardAt = clock.monotonic();
     if (!waiting.push(message, message.data.length))
-      fail(new TroupeError('TOO_MANY_REQUESTS', `the answers of ${subject} come faster than they are read`));
+      fail(
+        new TroupeError(
+          'TOO_MANY_REQUESTS',
+          `slow consumer: responses on ${subject} arrive faster than they are read`,
+        ),
+      );
     wake?.();
   };
   const channel = bus.channel(subject, data, options.headers, take, fail);
@@ -78,7 +83,7 @@ function silence(
   if (idleMs <= 0) return undefined;
   const leftMs = Math.max(0, heardAt + idleMs - clock.monotonic());
   return clock.after(leftMs, () =>
-    fail(new TroupeError('TIMEOUT', `${subject}: nothing came for ${idleMs} ms`)),
+    fail(new TroupeError('TIMEOUT', `${subject}: no message received for ${idleMs} ms`)),
   );
 }
 

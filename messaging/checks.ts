@@ -22,25 +22,25 @@ const SUBJECT = /^[^\s.]+(\.[^\s.]+)*$/;
 const HEADER_NAME = /^[!-9;-~]+$/;
 
 export function checkKey(key: string): void {
-  if (!KEY.test(key)) throw new TroupeError('BAD_REQUEST', `"${key}" cannot be a key`);
+  if (!KEY.test(key)) throw new TroupeError('BAD_REQUEST', `"${key}" is not a valid key`);
 }
 
 export function checkFilter(filter: string): void {
-  if (!FILTER.test(filter)) throw new TroupeError('BAD_REQUEST', `"${filter}" cannot be a filter of keys`);
+  if (!FILTER.test(filter)) throw new TroupeError('BAD_REQUEST', `"${filter}" is not a valid key filter`);
 }
 
 export function checkBucketName(name: string): void {
-  if (!BUCKET.test(name)) throw new TroupeError('BAD_REQUEST', `"${name}" cannot be the name of a bucket`);
+  if (!BUCKET.test(name)) throw new TroupeError('BAD_REQUEST', `"${name}" is not a valid bucket name`);
 }
 
 /** A subject to send to: no wildcards, and not so long that the server would end the whole connection over it. */
 export function checkSubject(subject: string): void {
   if (subject.length > MAX_SUBJECT) {
-    const text = `a subject of ${subject.length} characters is longer than the ${MAX_SUBJECT} that are sent`;
+    const text = `a subject of ${subject.length} characters exceeds the limit of ${MAX_SUBJECT}`;
     throw new TroupeError('BAD_REQUEST', text);
   }
   if (!isPlain(subject)) {
-    throw new TroupeError('BAD_REQUEST', `"${subject}" cannot be the subject of a message`);
+    throw new TroupeError('BAD_REQUEST', `"${subject}" is not a valid subject to publish to`);
   }
 }
 
@@ -64,7 +64,7 @@ export function replyOf(subject: string | undefined): string | undefined {
 /** A subject to listen to: `*` for a token, a trailing `>` for the rest. */
 export function checkPattern(pattern: string): void {
   if (!SUBJECT.test(pattern) || /(^|\.)>\./.test(pattern)) {
-    throw new TroupeError('BAD_REQUEST', `"${pattern}" cannot be listened to`);
+    throw new TroupeError('BAD_REQUEST', `"${pattern}" is not a valid subject to subscribe to`);
   }
 }
 
@@ -94,6 +94,6 @@ export function checkSize(
   if (size <= limitBytes) return;
   throw new TroupeError(
     'TOO_LARGE',
-    `${what}: ${size} bytes are more than the ${limitBytes} that NATS carries${payloadAdvice(limitBytes)}`,
+    `${what}: ${size} bytes exceed the NATS payload limit of ${limitBytes}${payloadAdvice(limitBytes)}`,
   );
 }

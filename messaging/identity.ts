@@ -26,7 +26,7 @@ export function fromToken(token: string): string {
   try {
     return decodeURIComponent(bytes);
   } catch (cause) {
-    throw new TroupeError('BAD_REQUEST', `"${token}" is not a name`, { cause });
+    throw new TroupeError('BAD_REQUEST', `"${token}" is not a valid name`, { cause });
   }
 }
 
@@ -47,7 +47,7 @@ export function keyOf(id: ActorId): string {
 export function idOfKey(key: string): ActorId {
   const [plural, namespace, name, ...more] = key.split('.');
   if (!plural || !namespace || !name || more.length > 0) {
-    throw new TroupeError('BAD_REQUEST', `"${key}" is not the key of an object`);
+    throw new TroupeError('BAD_REQUEST', `"${key}" is not a valid object key`);
   }
   return { plural, namespace: fromToken(namespace), name: fromToken(name) };
 }

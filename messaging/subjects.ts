@@ -9,7 +9,7 @@ export const PREFIX = 'troupe';
 export const SUBJECTS = {
   api: {
     form: 'troupe.<cluster>.api.<verb>.<plural>.<namespace>.<name>',
-    about: 'The public door, a NATS micro service: JSON in, the object or a v1 Status out.',
+    about: 'The public API, a NATS micro service: JSON in, the object or a v1 Status out.',
   },
   mail: {
     form: 'troupe.<cluster>.mail.<shard>.<plural>.<namespace>.<name>',
@@ -22,14 +22,14 @@ export const SUBJECTS = {
   from: {
     form: 'troupe.<cluster>.from.<node>.<family>.…',
     about:
-      'What a node says: its `api`, `mail`, `fact` and `cluster` messages, each in its form behind the prefix. NATS ' +
-      'lets a node publish below its own name only, so the subject proves who speaks.',
+      'Messages from a node: its `api`, `mail`, `fact` and `cluster` subjects, behind this prefix. A ' +
+      'node may publish only under its own name, so the subject authenticates the sender.',
   },
   drain: {
     form: 'troupe.<cluster>.from.<node>.drain.<uid>, then troupe.<cluster>.from.<other>.drained.<node>.<uid>',
     about:
-      'A pod of the node is about to end: its node asks until every other one has said that it leads nothing new ' +
-      'there. Only then are its containers told to end.',
+      'Before terminating a pod, its node repeats this request until every other node ' +
+      'confirms that it routes no new connections to the pod.',
   },
   fact: {
     form: 'troupe.<cluster>.fact.<plural>.<namespace>.<name>.<fact>',
@@ -41,34 +41,34 @@ export const SUBJECTS = {
   },
   dead: {
     form: 'troupe.<cluster>.dead.<plural>.<namespace>.<name>',
-    about: 'Messages given up on, with the reason.',
+    about: 'Dead letters, with the reason.',
   },
   join: {
     form: 'troupe.<cluster>.join.<token>',
-    about: 'Asks for a credential; all that the user of a token may say. Answered by hosts that can sign.',
+    about: 'Requests a credential; the only subject a join token may publish to. Served by signing hosts.',
   },
   trust: {
     form: 'troupe.<cluster>.trust.<verb>',
     about:
-      '`token` has a token signed, `revoke` a credential revoked: for administrators. Answered by hosts that can sign.',
+      'For administrators: `token` signs a token, `revoke` revokes a credential. Served by signing hosts.',
   },
   storage: {
     form: 'troupe.<cluster>.storage.<name>.<verb>',
     about:
-      'Orders to a NATS micro service that makes volumes, for StorageClasses whose provisioner is ' +
-      '`nats.troupe.dev/<name>`: the same as to nodes.',
+      'Requests to a NATS micro service that provisions volumes for StorageClasses whose provisioner is ' +
+      '`nats.troupe.dev/<name>`. The messages are the same as for nodes.',
   },
   service: {
     form: 'troupe.<cluster>.svc.<namespace>.<name>.…',
     about:
-      'A Service that asks for it by the annotation `troupe.dev/nats: http`: a NATS micro service of which each pod ' +
-      'that is ready is a member. What stands behind the name is the path: `…web.api.items` is `/api/items`.',
+      'A Service annotated with `troupe.dev/nats: http`, exposed as a NATS micro service with one ' +
+      'instance per ready pod. Tokens after the name form the path: `…web.api.items` is `/api/items`.',
   },
   stream: {
     form: '<reply>, then troupe.<cluster>.from.<node>.stream.<token> and troupe.<cluster>.node.<node>.in.<token>',
     about:
-      'A stream: from its node on the reply subject of the request that opened it until the opening side listens on ' +
-      'the second, to its node on the third.',
+      "A stream. The node sends on the opening request's reply subject until the client " +
+      'subscribes to the second subject. The client sends on the third.',
   },
 } as const;
 
@@ -208,7 +208,7 @@ export function parseNodeFact(subject: string): { node: string; id: ActorId; fac
   const { tokens, node } = heard(subject);
   const [family, plural, namespace, name, fact, ...more] = tokens;
   if (!node || family !== 'fact' || !plural || !namespace || !name || !fact || more.length > 0) {
-    throw new TroupeError('BAD_REQUEST', `subject "${subject}" is not a fact told by a node`);
+    throw new TroupeError('BAD_REQUEST', `subject "${subject}" is not a node fact subject`);
   }
   return { node, id: { plural, namespace: fromToken(namespace), name: fromToken(name) }, fact };
 }
@@ -224,7 +224,7 @@ export function parseNodeQuestion(subject: string): { node: string; verb: string
   const { tokens, node } = heard(subject);
   const [family, verb, ...more] = tokens;
   if (!node || family !== 'cluster' || !verb || more.length > 0) {
-    throw new TroupeError('BAD_REQUEST', `subject "${subject}" is not a question of a node`);
+    throw new TroupeError('BAD_REQUEST', `subject "${subject}" is not a node request subject`);
   }
   return { node, verb };
 }
@@ -248,7 +248,7 @@ export function parseRenewal(subject: string): { name: string; role: string } {
   const { tokens, node } = heard(subject);
   const [family, role, ...more] = tokens;
   if (!node || family !== 'renew' || !role || more.length > 0) {
-    throw new TroupeError('BAD_REQUEST', `subject "${subject}" does not ask to renew a credential`);
+    throw new TroupeError('BAD_REQUEST', `subject "${subject}" is not a credential renewal subject`);
   }
   return { name: node, role };
 }

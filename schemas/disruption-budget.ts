@@ -14,17 +14,14 @@ export const budgetSpec = struct(
   'PodDisruptionBudgetSpec',
   {},
   {
-    maxUnavailable: meta(
-      intOrString,
-      'Pods that may be missing at a time: a number, or a share such as 25%.',
-    ),
-    minAvailable: meta(intOrString, 'Pods that have to stay: a number, or a share such as 75%.'),
+    maxUnavailable: meta(intOrString, 'Maximum unavailable pods: a number, or a percentage such as 25%.'),
+    minAvailable: meta(intOrString, 'Minimum available pods: a number, or a percentage such as 75%.'),
     selector: meta(labelSelector, {
-      description: 'The pods; {} selects all of the namespace, none when absent.',
+      description: 'Selects the pods; {} selects all in the namespace, absent selects none.',
       patchStrategy: 'replace',
     }),
     unhealthyPodEvictionPolicy: meta(choice('IfHealthyBudget', 'AlwaysAllow'), {
-      description: 'Whether pods that are not ready may leave when too few others are.',
+      description: 'Whether unready pods may be evicted while the budget is not met.',
       default: 'IfHealthyBudget',
     }),
   },
@@ -41,11 +38,11 @@ export const budgetStatus = struct(
   {},
   {
     conditions: meta(list(condition), { listType: 'map', mergeKey: 'type' }),
-    currentHealthy: meta(int32, 'Pods that are ready and stay.'),
-    desiredHealthy: meta(int32, 'Pods that have to be.'),
-    disruptedPods: meta(map(time), 'Pods that may leave and have not begun to: since when.'),
-    disruptionsAllowed: meta(int32, 'Pods that may leave now.'),
-    expectedPods: meta(int32, 'Pods that are counted.'),
+    currentHealthy: meta(int32, 'Current number of healthy pods.'),
+    desiredHealthy: meta(int32, 'Minimum number of healthy pods.'),
+    disruptedPods: meta(map(time), 'Pods whose eviction was granted but has not begun, with the time.'),
+    disruptionsAllowed: meta(int32, 'Number of evictions currently allowed.'),
+    expectedPods: meta(int32, 'Number of pods that the budget counts.'),
     observedGeneration: int64,
   },
 );
@@ -64,7 +61,7 @@ export const disruptionBudgetKind: Kind = {
   categories: [],
   codec: meta(
     objectOf('PodDisruptionBudget', 'policy/v1', budgetSpec, budgetStatus),
-    'How many of the pods that it selects have to stay when others are asked to leave.',
+    'Limits how many of the selected pods can be evicted at a time.',
   ),
   rules: checkBudget,
 };

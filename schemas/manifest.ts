@@ -52,7 +52,7 @@ export function parseManifests(
   const maxBytes = options.maxBytes ?? MAX_MANIFEST_BYTES;
   const sizeBytes = Buffer.byteLength(text);
   if (sizeBytes > maxBytes) {
-    const message = `error parsing ${file}: the file has ${sizeBytes} bytes; at most ${maxBytes} are read`;
+    const message = `error parsing ${file}: the file has ${sizeBytes} bytes; the limit is ${maxBytes}`;
     return E.left(new TroupeError('TOO_LARGE', message));
   }
   const lines = new LineCounter();
@@ -152,14 +152,14 @@ function checkNodes(
     const refuse = (reason: string) => fault(file, lineAt(node as Node, lines), reason);
     if (depth > MAX_DEPTH) throw refuse(TOO_DEEP);
     if (isScalar(node) && typeof node.value === 'number' && !Number.isFinite(node.value)) {
-      throw refuse(`${node.source} is not a number that JSON has`);
+      throw refuse(`${node.source} is not a valid JSON number`);
     }
     if (isSeq(node)) for (const item of node.items) waiting.push([item, depth + 1]);
     if (!isMap(node)) continue;
     const names = new Set<unknown>();
     for (const { key, value } of node.items) {
       const name = isAlias(key) ? aliases.get(key) : key;
-      if (!isScalar(name)) throw refuse('a key must be a single word');
+      if (!isScalar(name)) throw refuse('a key must be a scalar');
       if (names.has(name.value)) throw fault(file, lineAt(key as Node, lines), 'Map keys must be unique');
       names.add(name.value);
       waiting.push([value, depth + 1]);

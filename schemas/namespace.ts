@@ -10,7 +10,7 @@ import { list, struct } from './shape.ts';
 export const namespaceSpec = struct(
   'NamespaceSpec',
   {},
-  { finalizers: meta(list(text), 'What must be done before the namespace goes.') },
+  { finalizers: meta(list(text), 'Finalizers that must complete before the namespace is deleted.') },
 );
 
 const namespaceCondition = struct(
@@ -42,6 +42,6 @@ export const namespaceKind: Kind = {
   selectableFields: ['status.phase'],
   codec: meta(
     objectOf('Namespace', 'v1', namespaceSpec, namespaceStatus),
-    'Holds names apart: two objects of one name may be in two namespaces. What is in it goes with it.',
+    'A scope for object names. Deleting a namespace deletes its objects.',
   ),
 };

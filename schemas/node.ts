@@ -28,11 +28,14 @@ export const nodeSpec = struct(
   {
     configSource,
     externalID: text,
-    podCIDR: meta(text, 'Range the addresses of its pods come from.'),
+    podCIDR: meta(text, 'IP range for the pods of this node.'),
     podCIDRs: meta(list(text), { listType: 'set' }),
     providerID: text,
-    taints: meta(list(taint), { description: 'Keep pods away that do not bear them.', listType: 'atomic' }),
-    unschedulable: meta(flag, 'True takes no new pods.'),
+    taints: meta(list(taint), {
+      description: 'Taints repel pods that do not tolerate them.',
+      listType: 'atomic',
+    }),
+    unschedulable: meta(flag, 'If true, no new pods are scheduled to the node.'),
   },
 );
 
@@ -76,8 +79,8 @@ export const nodeStatus = struct(
       listType: 'map',
       mergeKey: 'type',
     }),
-    allocatable: meta(quantities, 'What pods may be promised.'),
-    capacity: meta(quantities, 'What the machine has.'),
+    allocatable: meta(quantities, 'Resources available to pods.'),
+    capacity: meta(quantities, 'Total resources of the node.'),
     conditions: meta(list(nodeCondition), { listType: 'map', mergeKey: 'type' }),
     config: struct(
       'NodeConfigStatus',

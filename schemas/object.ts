@@ -53,11 +53,11 @@ export const ownerReference: Shape<OwnerReference> = meta(
     },
     {
       controller: meta(flag, 'True for the one owner that controls this object.'),
-      blockOwnerDeletion: meta(flag, 'True holds back foreground deletion of the owner.'),
+      blockOwnerDeletion: meta(flag, 'If true, blocks foreground deletion of the owner.'),
     },
   ),
   {
-    description: 'Names the object that owns this one; when all owners are gone, so is this one.',
+    description: 'An owner of this object. The object is deleted once all its owners are.',
     mapType: 'atomic',
   },
 );
@@ -77,18 +77,18 @@ const managedFields = struct(
 );
 
 const optionalMeta = {
-  generateName: meta(text, 'Prefix from which a unique name is made when no name is given.'),
+  generateName: meta(text, 'Prefix for a generated unique name, used when name is not set.'),
   namespace: meta(text, 'Namespace of the object; empty for kinds that have none.'),
-  uid: meta(text, 'Set by the cluster: tells apart objects that had the same name at different times.'),
-  labels: meta(map(text), 'Words to select objects by.'),
-  annotations: meta(map(text), 'Free notes of tools; not for selecting.'),
+  uid: meta(text, 'Set by the cluster: distinguishes objects that had the same name at different times.'),
+  labels: meta(map(text), 'Key-value pairs for selecting objects.'),
+  annotations: meta(map(text), 'Free-form metadata for tools; not selectable.'),
   resourceVersion: meta(text, 'Set by the cluster: the revision of the store at the last change.'),
   generation: meta(int64, 'Set by the cluster: counts the changes of the spec.'),
   creationTimestamp: meta(time, 'Set by the cluster: when the object was created.'),
-  deletionTimestamp: meta(time, 'Set by the cluster: when the object is to be gone.'),
-  deletionGracePeriodSeconds: meta(int64, 'Set by the cluster: seconds given to end in good order.'),
+  deletionTimestamp: meta(time, 'Set by the cluster: when the object will be deleted.'),
+  deletionGracePeriodSeconds: meta(int64, 'Set by the cluster: seconds allowed for graceful termination.'),
   finalizers: meta(list(text), {
-    description: 'What must be done before the object goes.',
+    description: 'Finalizers that must complete before the object is deleted.',
     listType: 'set',
   }),
   ownerReferences: meta(list(ownerReference), {
@@ -97,7 +97,7 @@ const optionalMeta = {
     mergeKey: 'uid',
   }),
   selfLink: meta(text, 'Not used any more.'),
-  managedFields: meta(list(managedFields), { description: 'Who set which field.', listType: 'atomic' }),
+  managedFields: meta(list(managedFields), { description: 'The manager of each field.', listType: 'atomic' }),
 };
 
 export const objectMeta: Shape<ObjectMeta> = meta(
@@ -106,7 +106,7 @@ export const objectMeta: Shape<ObjectMeta> = meta(
     { name: meta(anyText, 'Name, unique among the objects of this kind in the namespace.') },
     optionalMeta,
   ),
-  'What every object carries besides its spec and status.',
+  'Metadata common to all objects.',
 ) as Shape<ObjectMeta>;
 
 /** The metadata of a template, from which objects with names of their own are made. */

@@ -27,6 +27,6 @@ export function decodeOrThrow<Value>(
   );
   throw new TroupeError(
     'BAD_REQUEST',
-    `${what} is not understood: ${[...paths].slice(0, 5).join(', ') || 'its type'}`,
+    `cannot decode ${what}: ${[...paths].slice(0, 5).join(', ') || 'its type'}`,
   );
 }

@@ -41,13 +41,13 @@ const priorityClass = struct(
     apiVersion: meta(text, `Always ${PRIORITY_API_VERSION}.`),
     kind: meta(text, 'Always PriorityClass.'),
     metadata: objectMeta,
-    value: meta(int32, 'The rank of its pods: the higher the more important.'),
+    value: meta(int32, 'Priority of pods in this class; higher is more important.'),
   },
   {
-    globalDefault: meta(flag, 'True: pods that name no class have this one.'),
-    description: meta(text, 'What it is for.'),
+    globalDefault: meta(flag, 'If true, the default for pods without a priority class.'),
+    description: meta(text, 'When to use this class.'),
     preemptionPolicy: meta(choice('PreemptLowerPriority', 'Never'), {
-      description: 'Whether its pods may make others leave.',
+      description: 'Whether pods of this class may preempt others.',
       default: 'PreemptLowerPriority',
     }),
   },
@@ -63,7 +63,7 @@ export const priorityClassKind: Kind = {
   categories: [],
   codec: meta(
     priorityClass,
-    'A rank that pods can name: when there is not room for all, the higher one runs.',
+    'A named pod priority. When resources are short, pods with higher priority run first.',
   ),
   defaults: (object: PriorityClass) => ({
     ...object,

@@ -9,11 +9,11 @@ export const NodeDescribed = t.intersection(
     t.type({ type: t.literal('node.described'), status: MachineStatus }),
     t.partial({
       avoidCidrs: t.array(t.string),
-      provisioners: meta(t.array(t.string), 'Who makes volumes there.'),
-      topology: meta(t.record(t.string, t.string), 'Where it is, as labels in the words of its CSI drivers.'),
+      provisioners: meta(t.array(t.string), 'Provisioners available on the node.'),
+      topology: meta(t.record(t.string, t.string), "Topology labels reported by the node's CSI drivers."),
       topologyKeys: meta(
         t.record(t.string, t.array(t.string)),
-        'Which labels say where the volumes of a provisioner can be used; without any: everywhere.',
+        'Topology keys of each provisioner; with none, its volumes are accessible from every node.',
       ),
     }),
   ],
@@ -25,10 +25,10 @@ export const NodeClaim = t.intersection(
   [
     t.type({
       type: t.literal('node.claim'),
-      machine: meta(t.string, 'Tells it from every other machine.'),
-      boot: meta(t.string, 'Changes whenever it boots.'),
+      machine: meta(t.string, 'Unique ID of the machine.'),
+      boot: meta(t.string, 'Boot ID; changes at each boot.'),
     }),
-    t.partial({ address: meta(t.string, 'For people.') }),
+    t.partial({ address: meta(t.string, 'Human-readable text.') }),
   ],
   'NodeClaim',
 );

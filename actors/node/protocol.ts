@@ -15,7 +15,7 @@ export const PodRequests = t.intersection(
       storageBytes: t.number,
       extended: meta(
         t.record(t.string, t.number),
-        'What only some machines have, huge pages and devices, by name.',
+        'Extended resources, such as huge pages and devices, by name.',
       ),
     }),
   ],
@@ -55,8 +55,8 @@ export const Offer = t.intersection(
       fence: t.number,
     }),
     t.partial({
-      labels: meta(t.record(t.string, t.string), "The pod's own."),
-      repels: meta(t.array(RepelledPods), 'Whom it does not want beside it.'),
+      labels: meta(t.record(t.string, t.string), "The pod's labels."),
+      repels: meta(t.array(RepelledPods), "The pod's anti-affinity terms."),
     }),
   ],
   'Offer',
@@ -170,7 +170,7 @@ export const NodeReported = t.intersection(
       status: ObservedStatus,
       gone: t.boolean,
     }),
-    t.partial({ ending: meta(t.boolean, 'Whether the node knows that the pod is to end.') }),
+    t.partial({ ending: meta(t.boolean, 'Whether the node knows that the pod is terminating.') }),
   ],
   'NodeReported',
 );
@@ -197,11 +197,11 @@ export const Pulling = t.intersection(
       revision: t.number,
       state: t.literal('pulling'),
       image: t.string,
-      bytes: meta(t.number, 'What has come of it.'),
+      bytes: meta(t.number, 'Bytes downloaded so far.'),
     }),
     t.partial({
-      totalBytes: meta(t.number, 'As far as it is known yet.'),
-      outcome: meta(t.union([t.literal('pulled'), t.literal('failed')]), 'In the last one alone.'),
+      totalBytes: meta(t.number, 'Total size, as far as it is known.'),
+      outcome: meta(t.union([t.literal('pulled'), t.literal('failed')]), 'Set only in the last message.'),
     }),
   ],
   'Pulling',

@@ -137,7 +137,7 @@ const run: PerformEffect = async ({ node, order, isPinned, attempts }: RunParams
   try {
     const standing = isPinned ? STAYS : await standingOf(scope, node, order);
     if (standing.verdict === 'leaves') {
-      const message = `gave way on ${node}: ${standing.reason}`;
+      const message = `unbound from ${node} after a scheduling conflict: ${standing.reason}`;
       scope.note({ type: 'Warning', reason: 'FailedScheduling', message });
       return { type: 'pod.gaveWay', message, order };
     }

@@ -7,11 +7,11 @@ import { NodeReported } from '../node/protocol.ts';
 export const Decision = t.intersection(
   [
     t.type({
-      nodes: meta(t.number, 'How many there were.'),
-      fit: meta(t.number, 'How many might have taken it.'),
-      scores: meta(t.record(t.string, t.number), 'Of the best.'),
+      nodes: meta(t.number, 'Number of nodes.'),
+      fit: meta(t.number, 'Number of feasible nodes.'),
+      scores: meta(t.record(t.string, t.number), 'Scores of the best nodes.'),
     }),
-    t.partial({ refused: meta(t.string, 'What the others said.') }),
+    t.partial({ refused: meta(t.string, 'Why the other nodes were filtered out.') }),
   ],
   'Decision',
 );
@@ -28,9 +28,9 @@ export const PodUnplaced = t.intersection(
   [
     t.type({ type: t.literal('pod.unplaced'), message: t.string }),
     t.partial({
-      asked: meta(t.record(t.string, t.array(t.string)), 'What nodes said that seemed to have room.'),
-      nominated: meta(t.string, 'The node on which room is made for it.'),
-      victims: meta(t.array(t.type({ key: t.string, uid: t.string })), 'Who has to leave that node.'),
+      asked: meta(t.record(t.string, t.array(t.string)), 'Rejections from nodes that appeared feasible.'),
+      nominated: meta(t.string, 'The node nominated by preemption.'),
+      victims: meta(t.array(t.type({ key: t.string, uid: t.string })), 'Preemption victims on that node.'),
       helpedBy: meta(
         t.array(t.string),
         'Kinds of change that may help: node, room, pods, namespaces, volumes.',
@@ -80,7 +80,7 @@ export type NodeState = t.TypeOf<typeof NodeState>;
 export const PodEvict = t.intersection(
   [
     t.type({ type: t.literal('pod.evict'), uid: t.string, reason: t.string, message: t.string }),
-    t.partial({ graceSeconds: t.number, by: meta(t.string, 'Uid of the pod that takes its room.') }),
+    t.partial({ graceSeconds: t.number, by: meta(t.string, 'UID of the preempting pod.') }),
   ],
   'PodEvict',
 );

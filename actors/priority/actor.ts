@@ -10,7 +10,7 @@ export const PriorityClass = defineActor({
   kind: priorityClassKind,
   machine: passiveMachine,
   decodeEvent() {
-    throw new TroupeError('BAD_REQUEST', 'a PriorityClass understands the verbs of the API alone');
+    throw new TroupeError('BAD_REQUEST', 'a PriorityClass accepts only API verbs');
   },
   effects: {},
   checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),

@@ -64,8 +64,8 @@ export function checkedRanges({
   const { podNetwork: pods, serviceNetwork: services } = networksOf(checked);
   if (!overlaps(pods, services)) return checked;
   if (network === undefined)
-    throw invalid('pod', podNetwork!, `must not overlap ${services}, the addresses of services`);
-  throw invalid('service', network, `must not overlap ${pods}, the addresses of pods`);
+    throw invalid('pod', podNetwork!, `must not overlap ${services}, the Service CIDR`);
+  throw invalid('service', network, `must not overlap ${pods}, the cluster CIDR`);
 }
 
 /** Returns the network in canonical form. Throws INVALID. */
@@ -92,7 +92,7 @@ function refuseOthers(settled: ServiceRanges, said: Partial<ServiceRanges>, clus
   for (const field of ['network', 'nodePorts', 'podNetwork'] as const) {
     const value = said[field];
     if (value === undefined || value === settled[field]) continue;
-    const why = `cluster "${cluster}" has ${settled[field]}, settled when it began`;
+    const why = `cluster "${cluster}" was created with ${settled[field]}, which cannot be changed`;
     throw new TroupeError('CONFLICT', `${FLAGS[field]}: Invalid value: "${value}": ${why}`);
   }
 }

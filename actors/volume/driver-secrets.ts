@@ -76,7 +76,10 @@ function named(call: string, parameters: Texts, parts: Texts, all: Texts): Secre
   const [name, namespace] = [parameters[nameKey], parameters[namespaceKey]];
   if (!name && !namespace) return undefined;
   if (!name || !namespace) {
-    throw invalid(name ? namespaceKey : nameKey, 'Required value: a Secret has a name and a namespace');
+    throw invalid(
+      name ? namespaceKey : nameKey,
+      'Required value: a Secret reference needs both a name and a namespace',
+    );
   }
   return { name: filled(nameKey, name, all), namespace: filled(namespaceKey, namespace, parts) };
 }

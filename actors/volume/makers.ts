@@ -38,7 +38,7 @@ export async function askMaker<Answer>(
     ? await askService(subjectsOf(scope.cluster).storage(maker.slice(SERVICES.length), verb), body, scope)
     : await scope.askNode(maker, verb, body, { withinMs: ANSWER_MS, isPatient: true });
   if (answer.is(value)) return value;
-  throw new TroupeError('INTERNAL', `what "${maker}" answers to ${verb} cannot be understood`);
+  throw new TroupeError('INTERNAL', `invalid response from "${maker}" to ${verb}`);
 }
 
 async function askService(subject: string, body: object, { world }: Pick<EffectScope, 'world'>) {

@@ -13,14 +13,11 @@ export type VolumeSource = t.TypeOf<typeof VolumeSource>;
 
 const volumeMode = t.union([t.literal('Filesystem'), t.literal('Block')]);
 
-const secrets = meta(
-  t.record(t.string, t.string),
-  'What a CSI driver wants to know of who asks. Never stored.',
-);
+const secrets = meta(t.record(t.string, t.string), 'Credentials for the CSI driver. Never stored.');
 
 const lostMachines = meta(
   t.array(t.string),
-  'Machines that were lost with the volume, in the words of its CSI driver: it is taken from them first.',
+  'CSI node IDs of lost machines from which the volume must be detached first.',
 );
 
 /** A snapshot or another volume, by its driver's own name for it. */
@@ -43,7 +40,7 @@ export const Provision = t.intersection(
     }),
     t.partial({
       mountOptions: t.array(t.string),
-      from: meta(ContentSource, 'What it is to hold from the beginning; nothing when absent.'),
+      from: meta(ContentSource, 'The source of the initial data; empty when absent.'),
       secrets,
     }),
   ],
@@ -65,7 +62,7 @@ export const ProvisionAnswer = t.union(
         fsType: t.string,
         topology: meta(
           t.array(t.record(t.string, t.string)),
-          'Labels of the nodes that can use it: those of one of the entries.',
+          'Accessible topologies: a node must match the labels of one entry.',
         ),
       }),
     ]),
@@ -83,7 +80,7 @@ export const Unprovision = t.intersection(
     t.partial({
       secrets,
       lostMachines,
-      attachSecrets: meta(t.record(t.string, t.string), 'The same, for taking it from them.'),
+      attachSecrets: meta(t.record(t.string, t.string), 'The same, for detaching the volume.'),
     }),
   ],
   'Unprovision',
@@ -108,8 +105,8 @@ export const ExpandAnswer = t.intersection(
   [
     t.type({ done: t.boolean }),
     t.partial({
-      capacityBytes: meta(t.number, 'What it holds now; absent or 0: what was asked for.'),
-      isInUse: meta(t.boolean, 'Not done because files do not grow here while pods use them.'),
+      capacityBytes: meta(t.number, 'The current capacity; absent or 0: the requested size.'),
+      isInUse: meta(t.boolean, 'Not expanded, because the file system cannot be resized online here.'),
     }),
   ],
   'ExpandAnswer',
@@ -134,8 +131,8 @@ export const VolumeAttach = t.intersection(
       isReadOnly: t.boolean,
     }),
     t.partial({
-      machine: meta(t.string, "What the volume's CSI driver calls the node, if it attaches volumes."),
-      takenFrom: meta(t.array(t.string), 'Lost machines that have the volume no more.'),
+      machine: meta(t.string, 'The CSI node ID, if the driver attaches volumes.'),
+      takenFrom: meta(t.array(t.string), 'Lost machines from which the volume has been detached.'),
     }),
   ],
   'VolumeAttach',

@@ -13,9 +13,9 @@ const query = (name: string, description: string) => ({
 const path = (name: string) => ({ name, in: 'path', required: true, schema: { type: 'string' } });
 
 const WRITING = [
-  query('dryRun', 'All: the change is checked and answered, and not made.'),
-  query('fieldManager', 'Who makes the change.'),
-  query('fieldValidation', 'What is done about unknown fields: Ignore, Warn or Strict.'),
+  query('dryRun', 'All: validate the change without persisting it.'),
+  query('fieldManager', 'Name of the field manager making the change.'),
+  query('fieldValidation', 'How to handle unknown fields: Ignore, Warn or Strict.'),
 ];
 
 /** What may be done to a collection and to one object, by method. */

@@ -13,7 +13,7 @@ export function findServer(environment: NodeJS.ProcessEnv, usual: readonly strin
   const given = environment.NATS_SERVER;
   if (given) {
     if (isProgram(given)) return given;
-    throw new TroupeError('SETUP', `NATS_SERVER is "${given}", which is not a program`);
+    throw new TroupeError('SETUP', `NATS_SERVER is "${given}", which is not an executable`);
   }
   for (const directory of [...(environment.PATH ?? '').split(delimiter), ...usual]) {
     const path = join(directory, 'nats-server');
@@ -21,8 +21,8 @@ export function findServer(environment: NodeJS.ProcessEnv, usual: readonly strin
   }
   throw new TroupeError(
     'SETUP',
-    'nats-server is not on this machine: install it (Debian: apt-get install nats-server), ' +
-      'name it in NATS_SERVER, or give the URL of a running one',
+    'nats-server is not on this machine: install it (Debian: apt-get install nats-server), set ' +
+      'NATS_SERVER to its path, or pass the URL of a running server',
   );
 }
 
@@ -32,7 +32,7 @@ export function versionOf(program: string): Promise<string> {
     execFile(program, ['--version'], { timeout: VERSION_TIMEOUT_MS }, (cause, output) => {
       const found = /v(\d+\.\d+\.\d+\S*)/.exec(output)?.[1];
       if (found) resolve(found);
-      else reject(new TroupeError('SETUP', `${program} does not tell its version`, { cause }));
+      else reject(new TroupeError('SETUP', `${program} did not report its version`, { cause }));
     });
   });
 }

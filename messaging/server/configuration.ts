@@ -232,7 +232,10 @@ function tlsText({ certificate, key, authority }: NonNullable<ConfigurationInput
 
 function quote(text: string): string {
   if (/[\r\n"\\]/.test(text))
-    throw new TroupeError('BAD_REQUEST', `${JSON.stringify(text)} cannot be configured`);
+    throw new TroupeError(
+      'BAD_REQUEST',
+      `${JSON.stringify(text)} cannot be used in a nats-server configuration`,
+    );
   return `"${text}"`;
 }
 

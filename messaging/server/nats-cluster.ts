@@ -143,7 +143,7 @@ async function untilOne(host: string, { urls, credentials, clock }: Reached): Pr
     const infos = await Promise.all(ports.map((port) => greeting(host, port)));
     return infos.every((info) => new Set(info?.connect_urls).size >= ports.length);
   });
-  if (!known) throw new TroupeError('TIMEOUT', 'the servers of the cluster do not find each other');
+  if (!known) throw new TroupeError('TIMEOUT', 'the NATS servers failed to form a cluster');
   const options = { name: 'cluster', clock, random: systemRandom(), trace: silentTrace };
   const { bus, close } = await connectNats({ servers: urls, ...credentials, ...options });
   try {
@@ -156,7 +156,7 @@ async function untilOne(host: string, { urls, credentials, clock }: Reached): Pr
         throw error;
       }
     });
-    if (!led) throw new TroupeError('TIMEOUT', 'JetStream of the cluster has no leader');
+    if (!led) throw new TroupeError('TIMEOUT', 'the JetStream cluster has no leader');
   } finally {
     await close();
   }

@@ -177,7 +177,7 @@ class PrivateServer implements NatsServer {
       if (reason === undefined) return;
       // Somebody was quicker to take the free port.
       if (fixed !== undefined || !/address already in use/.test(reason) || attempt >= PORT_ATTEMPTS) {
-        throw new TroupeError('SETUP', `nats-server does not start: ${reason}`);
+        throw new TroupeError('SETUP', `nats-server failed to start: ${reason}`);
       }
     }
   }
@@ -243,7 +243,7 @@ class PrivateServer implements NatsServer {
     if (await this.#isReady()) return true;
     throw new TroupeError(
       'SETUP',
-      `nats-server (pid ${pid}) runs from ${this.#paths.directory} but does not answer`,
+      `nats-server (pid ${pid}) is running from ${this.#paths.directory} but is not responding`,
     );
   }
 
@@ -309,7 +309,7 @@ class PrivateServer implements NatsServer {
     if (await eventually(this.#clock, withinMs, () => !this.#isAlive())) return;
     send(this.pid, 'SIGKILL');
     if (await eventually(this.#clock, KILL_MS, () => !this.#isAlive())) return;
-    throw new TroupeError('INTERNAL', `nats-server (pid ${this.pid}) does not end`);
+    throw new TroupeError('INTERNAL', `nats-server (pid ${this.pid}) did not exit`);
   }
 
   /** The reason as the server logged it. */

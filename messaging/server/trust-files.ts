@@ -48,7 +48,7 @@ export function readSeeds(directory: string): Seeds | undefined {
   } catch {
     // Told below, without what stands in it.
   }
-  throw new TroupeError('SETUP', `${paths.seeds} does not hold the keys of a cluster`);
+  throw new TroupeError('SETUP', `${paths.seeds} does not contain cluster keys`);
 }
 
 /** Path of the credentials by which this server is asked what it is; undefined when there are none here. */
@@ -167,7 +167,8 @@ export function prepareTls(
  */
 export function renewTls(paths: Paths, names: readonly string[], now: number, keys: Paths): void {
   const authority = readCertified(keys.authority, keys.authorityKey);
-  if (!authority) throw new TroupeError('SETUP', `${keys.authorityKey} is missing, which signs certificates`);
+  if (!authority)
+    throw new TroupeError('SETUP', `the certificate signing key ${keys.authorityKey} is missing`);
   writeCertified(paths, newServerCertificate(authority, names, now, AUTHORITY_MS));
   writePrivate(paths.authority, authority.certificate);
 }
@@ -209,7 +210,7 @@ export function readIssued(paths: Paths, host: string): { texts: TrustTexts; tls
     const ca = readFileSync(authority, 'utf8');
     return { texts, tls: { certificate, key, authority, ca, isNew: false } };
   } catch (cause) {
-    throw new TroupeError('SETUP', `${paths.directory} holds nothing that was issued to a server`, { cause });
+    throw new TroupeError('SETUP', `${paths.directory} contains no server credentials`, { cause });
   }
 }
 

@@ -13,7 +13,7 @@ export const nodeSelectorRequirement = struct(
     key: meta(text, 'The label or field.'),
     operator: meta(text, 'In, NotIn, Exists, DoesNotExist, Gt or Lt.'),
   },
-  { values: meta(list(text), { description: 'What it is compared with.', ...atomic }) },
+  { values: meta(list(text), { description: 'Values to compare with.', ...atomic }) },
 );
 
 export const nodeSelectorTerm = meta(
@@ -22,10 +22,13 @@ export const nodeSelectorTerm = meta(
     {},
     {
       matchExpressions: meta(list(nodeSelectorRequirement), {
-        description: "Over the node's labels.",
+        description: "Requirements on the node's labels.",
         ...atomic,
       }),
-      matchFields: meta(list(nodeSelectorRequirement), { description: "Over the node's fields.", ...atomic }),
+      matchFields: meta(list(nodeSelectorRequirement), {
+        description: "Requirements on the node's fields.",
+        ...atomic,
+      }),
     },
   ),
   WHOLE,
@@ -35,7 +38,10 @@ export const nodeSelector = meta(
   struct(
     'NodeSelector',
     {
-      nodeSelectorTerms: meta(list(nodeSelectorTerm), { description: 'One of these must hold.', ...atomic }),
+      nodeSelectorTerms: meta(list(nodeSelectorTerm), {
+        description: 'At least one term must match.',
+        ...atomic,
+      }),
     },
     {},
   ),
@@ -52,9 +58,12 @@ export const nodeAffinity = struct(
   'NodeAffinity',
   {},
   {
-    requiredDuringSchedulingIgnoredDuringExecution: meta(nodeSelector, 'Must hold for the node.'),
+    requiredDuringSchedulingIgnoredDuringExecution: meta(
+      nodeSelector,
+      'Requirements that the node must meet.',
+    ),
     preferredDuringSchedulingIgnoredDuringExecution: meta(list(preferredSchedulingTerm), {
-      description: 'Adds its weight to nodes for which it holds.',
+      description: 'Each term adds its weight to the nodes that match it.',
       ...atomic,
     }),
   },
@@ -62,7 +71,7 @@ export const nodeAffinity = struct(
 
 export const podAffinityTerm = struct(
   'PodAffinityTerm',
-  { topologyKey: meta(anyText, 'Node label that says what "the same place" means.') },
+  { topologyKey: meta(anyText, 'Node label that defines the topology domain.') },
   {
     labelSelector,
     matchLabelKeys: meta(list(text), atomic),
@@ -88,7 +97,7 @@ export const podAntiAffinity = struct('PodAntiAffinity', {}, podTerms);
 
 export const affinity = meta(
   struct('Affinity', {}, { nodeAffinity, podAffinity, podAntiAffinity }),
-  'Rules for where the pod runs, by nodes and by the pods already there.',
+  'Scheduling constraints based on node labels and on other pods.',
 );
 
 const TAINT_EFFECTS = ['NoSchedule', 'PreferNoSchedule', 'NoExecute'] as const;
@@ -104,21 +113,24 @@ export const toleration = struct(
     }),
     value: meta(text, 'Value of the taint.'),
     effect: meta(choice(...TAINT_EFFECTS), 'Effect of the taint; empty means every effect.'),
-    tolerationSeconds: meta(int64, 'With NoExecute: how long the taint is borne.'),
+    tolerationSeconds: meta(int64, 'With NoExecute: how long the taint is tolerated.'),
   },
 );
 
 export const taint = struct(
   'Taint',
-  { key: meta(text, 'Key of the taint.'), effect: meta(choice(...TAINT_EFFECTS), 'What it does to pods.') },
+  {
+    key: meta(text, 'Key of the taint.'),
+    effect: meta(choice(...TAINT_EFFECTS), 'Effect on pods that do not tolerate the taint.'),
+  },
   { value: meta(text, 'Value of the taint.'), timeAdded: text },
 );
 
 export const topologySpreadConstraint = struct(
   'TopologySpreadConstraint',
   {
-    maxSkew: meta(int32, 'How uneven pods may be spread.'),
-    topologyKey: meta(anyText, 'Node label whose values are the places to spread over.'),
+    maxSkew: meta(int32, 'Maximum difference in pod count between domains.'),
+    topologyKey: meta(anyText, 'Node label whose values are the domains to spread over.'),
     whenUnsatisfiable: choice('DoNotSchedule', 'ScheduleAnyway'),
   },
   {

@@ -23,15 +23,15 @@ export const resourceFieldSelector = meta(
     'ResourceFieldSelector',
     { resource: meta(text, 'As limits.cpu.') },
     {
-      containerName: meta(text, 'Whose resource; required in volumes.'),
-      divisor: meta(quantity, { description: 'The unit it is given in.', default: '0' }),
+      containerName: meta(text, 'Name of the container; required in volumes.'),
+      divisor: meta(quantity, { description: 'Unit of the exposed value.', default: '0' }),
     },
   ),
   WHOLE,
 );
 
 const keySelector = (name: string) =>
-  meta(struct(name, { key: meta(text, 'The key whose value is taken.') }, optionalKey), WHOLE);
+  meta(struct(name, { key: meta(text, 'The key to select.') }, optionalKey), WHOLE);
 
 export const envVarSource = struct(
   'EnvVarSource',
@@ -52,7 +52,7 @@ export const envVar = struct(
   'EnvVar',
   { name: meta(text, 'Name of the variable.') },
   {
-    value: meta(text, 'Its value; $(NAME) stands for variables defined before.'),
+    value: meta(text, 'The value; $(NAME) expands to a previously defined variable.'),
     valueFrom: meta(envVarSource, 'Where its value comes from, instead of value.'),
   },
 );
@@ -61,7 +61,7 @@ export const envFromSource = struct(
   'EnvFromSource',
   {},
   {
-    prefix: meta(text, 'Put before every name.'),
+    prefix: meta(text, 'Prefix for each variable name.'),
     configMapRef: meta(struct('ConfigMapEnvSource', {}, optionalKey), 'All keys of a ConfigMap.'),
     secretRef: meta(struct('SecretEnvSource', {}, optionalKey), 'All keys of a Secret.'),
   },
@@ -84,8 +84,8 @@ export const resourceRequirements = struct(
   'ResourceRequirements',
   {},
   {
-    limits: meta(quantities, 'The most the container may use.'),
-    requests: meta(quantities, 'What is kept free for the container; the limits when absent.'),
+    limits: meta(quantities, 'Maximum resources that the container may use.'),
+    requests: meta(quantities, 'Resources reserved for the container; defaults to the limits.'),
     claims: meta(list(resourceClaim), { listType: 'map', mergeKey: 'name', patchStrategy: 'replace' }),
   },
 );
@@ -94,14 +94,14 @@ export const volumeMount = struct(
   'VolumeMount',
   {
     name: meta(text, 'A volume of the pod.'),
-    mountPath: meta(text, 'Where it is seen in the container.'),
+    mountPath: meta(text, 'Mount path in the container.'),
   },
   {
     mountPropagation: choice('None', 'HostToContainer', 'Bidirectional'),
-    readOnly: meta(flag, 'True refuses writing.'),
+    readOnly: meta(flag, 'If true, the mount is read-only.'),
     recursiveReadOnly: choice('Disabled', 'IfPossible', 'Enabled'),
     subPath: meta(text, 'A path in the volume, instead of its root.'),
-    subPathExpr: meta(text, 'The same, with variables expanded.'),
+    subPathExpr: meta(text, 'Like subPath, with environment variables expanded.'),
   },
 );
 
@@ -143,29 +143,29 @@ const containerFields = {
   }),
   env: meta(list(envVar), { description: 'Environment variables.', ...byName }),
   envFrom: meta(list(envFromSource), { description: 'Objects whose keys become variables.', ...atomic }),
-  resources: meta(resourceRequirements, 'CPU, memory and other amounts.'),
+  resources: meta(resourceRequirements, 'CPU, memory and other resources.'),
   resizePolicy: meta(list(resizePolicy), atomic),
-  restartPolicy: meta(text, "Instead of the pod's. On init containers, Always makes a sidecar."),
+  restartPolicy: meta(text, "Overrides the pod's policy. On an init container, Always makes it a sidecar."),
   restartPolicyRules: meta(list(restartRule), {
-    description: 'Exit codes after which the container is started anew, whatever the policy.',
+    description: 'Exit codes that restart the container regardless of its restart policy.',
     ...atomic,
   }),
   volumeMounts: meta(list(volumeMount), {
-    description: 'Volumes and where they are seen.',
+    description: 'Volumes to mount in the container.',
     listType: 'map',
     mergeKey: 'mountPath',
   }),
   volumeDevices: meta(list(volumeDevice), { listType: 'map', mergeKey: 'devicePath' }),
-  livenessProbe: meta(probe, 'When it fails, the container is started anew.'),
-  readinessProbe: meta(probe, 'While it fails, services leave the pod out.'),
+  livenessProbe: meta(probe, 'The container is restarted when this probe fails.'),
+  readinessProbe: meta(probe, 'The pod receives no Service traffic while this probe fails.'),
   startupProbe: meta(probe, 'Until it succeeds, the other probes wait.'),
-  lifecycle: meta(lifecycle, 'Actions after the start and before the end.'),
+  lifecycle: meta(lifecycle, 'Hooks that run after start and before termination.'),
   terminationMessagePath: meta(text, {
-    description: 'File whose content becomes the message of the end.',
+    description: 'File whose content becomes the termination message.',
     default: '/dev/termination-log',
   }),
   terminationMessagePolicy: meta(choice('FallbackToLogsOnError', 'File'), { default: 'File' }),
-  securityContext: meta(securityContext, "Instead of the pod's."),
+  securityContext: meta(securityContext, "Overrides the pod's settings."),
   stdin: meta(flag, 'True keeps the standard input open.'),
   stdinOnce: meta(flag, 'True closes the standard input after the first client.'),
   tty: meta(flag, 'True gives the container a terminal.'),
@@ -178,9 +178,9 @@ export const container = meta(struct('Container', containerName, containerFields
 export const ephemeralContainer = meta(
   struct('EphemeralContainer', containerName, {
     ...containerFields,
-    targetContainerName: meta(text, 'Container whose processes it sees.'),
+    targetContainerName: meta(text, 'Container whose process namespace is shared.'),
   }),
-  'A container added to a running pod to look at it.',
+  'A container added to a running pod for debugging.',
 );
 
 export const imagePullSecret = localObjectReference;

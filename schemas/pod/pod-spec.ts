@@ -17,7 +17,7 @@ const retained = { ...byName, patchStrategy: 'merge,retainKeys' } as const;
 export const hostAlias = struct(
   'HostAlias',
   { ip: meta(text, 'Address of the entry.') },
-  { hostnames: meta(list(text), { description: 'Names of the address.', ...atomic }) },
+  { hostnames: meta(list(text), { description: 'Hostnames for the address.', ...atomic }) },
 );
 
 const dnsOption = struct('PodDNSConfigOption', {}, { name: text, value: text });
@@ -43,28 +43,28 @@ const claim = struct(
 );
 
 const placementFields = {
-  nodeName: meta(text, 'Node the pod is bound to; set when it has been placed.'),
+  nodeName: meta(text, 'Node that the pod is bound to; set when it is scheduled.'),
   nodeSelector: meta(map(text), { description: 'Labels the node must have.', ...WHOLE }),
   affinity,
-  tolerations: meta(list(toleration), { description: 'Taints of nodes that are borne.', ...atomic }),
+  tolerations: meta(list(toleration), { description: 'Node taints that the pod tolerates.', ...atomic }),
   topologySpreadConstraints: meta(list(topologySpreadConstraint), {
-    description: 'How pods are spread over places.',
+    description: 'How pods are spread across topology domains.',
     listType: 'map',
     mergeKey: 'topologyKey',
     listMapKeys: ['topologyKey', 'whenUnsatisfiable'],
   }),
-  schedulerName: meta(text, { description: 'Who places the pod.', default: 'default-scheduler' }),
+  schedulerName: meta(text, { description: 'Name of the scheduler.', default: 'default-scheduler' }),
   schedulingGates: meta(list(struct('PodSchedulingGate', { name: text }, {})), {
-    description: 'While there is one, the pod is not placed.',
+    description: 'The pod is not scheduled while any gate remains.',
     ...byName,
   }),
-  priority: meta(int32, 'Rank among pods that wait for room.'),
+  priority: meta(int32, 'Scheduling priority of the pod.'),
   priorityClassName: meta(text, 'Names the class the priority is taken from.'),
   preemptionPolicy: choice('PreemptLowerPriority', 'Never'),
   overhead: meta(quantities, 'What the runtime class adds to the requests.'),
   runtimeClassName: meta(text, 'Names the runtime class; the default runtime when absent.'),
   resourceClaims: meta(list(claim), retained),
-  resources: meta(resourceRequirements, 'Amounts for the whole pod.'),
+  resources: meta(resourceRequirements, 'Resources for the whole pod.'),
 };
 
 const networkFields = {
@@ -83,16 +83,19 @@ const networkFields = {
     default: 'ClusterFirst',
   }),
   dnsConfig,
-  enableServiceLinks: meta(flag, { description: 'True gives services as variables.', default: true }),
+  enableServiceLinks: meta(flag, {
+    description: 'If true, injects Services as environment variables.',
+    default: true,
+  }),
 };
 
 const processFields = {
-  hostPID: meta(flag, "True sees the node's processes."),
+  hostPID: meta(flag, "If true, uses the node's PID namespace."),
   hostIPC: meta(flag, "True uses the node's IPC."),
-  hostUsers: meta(flag, 'False gives the pod user ids of its own.'),
-  shareProcessNamespace: meta(flag, 'True lets the containers see each other.'),
+  hostUsers: meta(flag, 'If false, the pod gets its own user namespace.'),
+  shareProcessNamespace: meta(flag, 'If true, the containers share one PID namespace.'),
   securityContext: podSecurityContext,
-  serviceAccountName: meta(text, 'Who the pod is to the cluster.'),
+  serviceAccountName: meta(text, "Name of the pod's ServiceAccount."),
   serviceAccount: meta(text, 'Former name of serviceAccountName.'),
   automountServiceAccountToken: flag,
   imagePullSecrets: meta(list(localObjectReference), { description: 'Secrets for registries.', ...byName }),
@@ -102,20 +105,20 @@ const processFields = {
 export const podSpec = meta(
   struct(
     'PodSpec',
-    { containers: meta(list(container), { description: 'At least one.', ...byName }) },
+    { containers: meta(list(container), { description: 'Containers of the pod; at least one.', ...byName }) },
     {
       initContainers: meta(list(container), {
-        description: 'Run one after another before the others.',
+        description: 'Containers that run in order before the main containers.',
         ...byName,
       }),
       ephemeralContainers: meta(list(ephemeralContainer), byName),
-      volumes: meta(list(volume), { description: 'What containers can mount.', ...retained }),
+      volumes: meta(list(volume), { description: 'Volumes that containers can mount.', ...retained }),
       restartPolicy: meta(choice('Always', 'OnFailure', 'Never'), {
-        description: 'When ended containers are started anew.',
+        description: 'When terminated containers are restarted.',
         default: 'Always',
       }),
       terminationGracePeriodSeconds: meta(int64, {
-        description: 'Seconds from the signal to end until the pod is killed.',
+        description: 'Seconds from the stop signal until the pod is killed.',
         default: 30,
       }),
       activeDeadlineSeconds: meta(int64, 'Seconds after which the pod is failed.'),
@@ -129,7 +132,7 @@ export const podSpec = meta(
       ...processFields,
     },
   ),
-  'What is desired of a pod.',
+  'Desired state of a pod.',
 );
 
 export type PodSpec = t.TypeOf<typeof podSpec>;

@@ -15,9 +15,9 @@ export const podCondition = struct(
   {
     lastProbeTime: time,
     lastTransitionTime: meta(time, 'When the status last changed.'),
-    message: meta(text, 'Why, in a sentence.'),
+    message: meta(text, 'Human-readable details.'),
     observedGeneration: int64,
-    reason: meta(text, 'Why, in a word.'),
+    reason: meta(text, 'Machine-readable reason.'),
   },
 );
 
@@ -25,7 +25,7 @@ const running = struct('ContainerStateRunning', {}, { startedAt: meta(time, 'Sin
 
 const terminated = struct(
   'ContainerStateTerminated',
-  { exitCode: meta(int32, 'What the first process exited with.') },
+  { exitCode: meta(int32, 'Exit code of the container.') },
   {
     containerID: text,
     finishedAt: time,
@@ -59,16 +59,16 @@ export const containerStatus = struct(
   'ContainerStatus',
   {
     name: text,
-    image: meta(anyText, 'The image asked for.'),
+    image: meta(anyText, 'The requested image.'),
     imageID: meta(anyText, 'The image that runs, by digest.'),
     ready: meta(flag, 'True while its readiness probe succeeds.'),
-    restartCount: meta(int32, 'How often it has been started anew.'),
+    restartCount: meta(int32, 'Number of restarts.'),
   },
   {
     allocatedResources: quantities,
     allocatedResourcesStatus: meta(list(struct('ResourceStatus', { name: text }, {})), byName),
     containerID: meta(text, 'runtime://id.'),
-    lastState: meta(containerState, 'How it ended last time.'),
+    lastState: meta(containerState, 'State at the previous termination.'),
     resources: resourceRequirements,
     started: flag,
     state: containerState,
@@ -94,7 +94,7 @@ export const podStatus = meta(
     {
       phase: meta(
         choice('Pending', 'Running', 'Succeeded', 'Failed', 'Unknown'),
-        'Where the pod is in its life.',
+        'Lifecycle phase of the pod.',
       ),
       conditions: meta(list(podCondition), { listType: 'map', mergeKey: 'type' }),
       containerStatuses: meta(statuses, { listType: 'atomic' }),
@@ -114,10 +114,10 @@ export const podStatus = meta(
         list(struct('PodResourceClaimStatus', { name: text }, { resourceClaimName: text })),
         { ...byName, patchStrategy: 'merge,retainKeys' },
       ),
-      startTime: meta(time, 'When the node took the pod.'),
+      startTime: meta(time, 'When the node accepted the pod.'),
     },
   ),
-  'What was last seen of a pod.',
+  'Last observed state of a pod.',
 );
 
 export type PodStatus = t.TypeOf<typeof podStatus>;

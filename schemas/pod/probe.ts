@@ -25,9 +25,9 @@ export const httpGetAction = struct(
   'HTTPGetAction',
   { port: meta(intOrString, 'Number or name of a container port.') },
   {
-    host: meta(text, 'Host to ask; the address of the pod when empty.'),
+    host: meta(text, 'Host to send the request to; defaults to the pod IP.'),
     httpHeaders: meta(list(httpHeader), { listType: 'atomic' }),
-    path: meta(text, { description: 'Path to ask for.', default: '/' }),
+    path: meta(text, { description: 'Path to request.', default: '/' }),
     scheme: meta(choice('HTTP', 'HTTPS'), { description: 'Protocol.', default: 'HTTP' }),
   },
 );
@@ -41,7 +41,7 @@ export const tcpSocketAction = struct(
 export const grpcAction = struct(
   'GRPCAction',
   { port: meta(int32, 'Port of the gRPC health service.') },
-  { service: meta(text, 'Name of the service to ask about.') },
+  { service: meta(text, 'Name of the service to check.') },
 );
 
 export const sleepAction = struct('SleepAction', { seconds: meta(int64, 'How long to sleep.') }, {});
@@ -49,10 +49,19 @@ export const sleepAction = struct('SleepAction', { seconds: meta(int64, 'How lon
 const probeTimes = {
   initialDelaySeconds: meta(int32, 'Seconds after the start of the container until the first probe.'),
   periodSeconds: meta(int32, { description: 'Seconds between probes.', default: 10 }),
-  timeoutSeconds: meta(int32, { description: 'Seconds until a probe has failed.', default: 1 }),
-  successThreshold: meta(int32, { description: 'Successes in a row that count.', default: 1 }),
-  failureThreshold: meta(int32, { description: 'Failures in a row that count.', default: 3 }),
-  terminationGracePeriodSeconds: meta(int64, "Overrides the pod's when this probe ends the container."),
+  timeoutSeconds: meta(int32, { description: 'Seconds after which a probe times out.', default: 1 }),
+  successThreshold: meta(int32, {
+    description: 'Consecutive successes needed for the probe to pass.',
+    default: 1,
+  }),
+  failureThreshold: meta(int32, {
+    description: 'Consecutive failures needed for the probe to fail.',
+    default: 3,
+  }),
+  terminationGracePeriodSeconds: meta(
+    int64,
+    "Overrides the pod's grace period when this probe terminates the container.",
+  ),
 };
 
 export const probe = meta(
@@ -63,11 +72,11 @@ export const probe = meta(
       exec: meta(execAction, 'Succeeds when the command exits with 0.'),
       httpGet: meta(httpGetAction, 'Succeeds with a status from 200 to 399.'),
       tcpSocket: meta(tcpSocketAction, 'Succeeds when the port can be connected to.'),
-      grpc: meta(grpcAction, 'Succeeds when the health service says SERVING.'),
+      grpc: meta(grpcAction, 'Succeeds when the health service returns SERVING.'),
       ...probeTimes,
     },
   ),
-  'Asks a container again and again whether it is well. Exactly one way of asking must be given.',
+  'A periodic health check of a container. Exactly one handler must be set.',
 );
 
 export const lifecycleHandler = struct(
@@ -80,9 +89,9 @@ export const lifecycle = struct(
   'Lifecycle',
   {},
   {
-    postStart: meta(lifecycleHandler, 'Done right after the container was created.'),
-    preStop: meta(lifecycleHandler, 'Done before the container is ended.'),
-    stopSignal: meta(text, 'Signal that ends the container.'),
+    postStart: meta(lifecycleHandler, 'Runs right after the container is created.'),
+    preStop: meta(lifecycleHandler, 'Runs before the container is terminated.'),
+    stopSignal: meta(text, 'Signal that stops the container.'),
   },
 );
 

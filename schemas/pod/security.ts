@@ -34,9 +34,9 @@ export const capabilities = struct(
   'Capabilities',
   {},
   {
-    add: meta(list(text), { description: 'Capabilities given.', listType: 'atomic' }),
+    add: meta(list(text), { description: 'Capabilities to add.', listType: 'atomic' }),
     drop: meta(list(text), {
-      description: 'Capabilities taken away; ALL for every one.',
+      description: 'Capabilities to drop; ALL drops every one.',
       listType: 'atomic',
     }),
   },
@@ -75,7 +75,7 @@ export const podSecurityContext = struct(
     fsGroup: meta(int64, 'Group that owns the volumes.'),
     fsGroupChangePolicy: choice('OnRootMismatch', 'Always'),
     seLinuxChangePolicy: choice('MountOption', 'Recursive'),
-    supplementalGroups: meta(list(int64), { description: 'Further groups.', listType: 'atomic' }),
+    supplementalGroups: meta(list(int64), { description: 'Supplemental groups.', listType: 'atomic' }),
     supplementalGroupsPolicy: choice('Merge', 'Strict'),
     sysctls: meta(list(sysctl), { description: 'Kernel parameters of the sandbox.', listType: 'atomic' }),
   },

@@ -15,13 +15,13 @@ const mode = meta(int32, { description: 'Permission bits of the files.', minimum
 
 const keyToPath = struct(
   'KeyToPath',
-  { key: meta(text, 'The key.'), path: meta(text, 'The file it becomes, relative.') },
+  { key: meta(text, 'The key.'), path: meta(text, 'Relative path of the file for the key.') },
   { mode },
 );
 
 const downwardFile = struct(
   'DownwardAPIVolumeFile',
-  { path: meta(text, 'The file, relative.') },
+  { path: meta(text, 'Relative path of the file.') },
   { fieldRef: fieldSelector, resourceFieldRef: resourceFieldSelector, mode },
 );
 
@@ -52,7 +52,7 @@ export const emptyDirVolume = struct(
   {},
   {
     medium: meta(text, 'Empty for disk, Memory for RAM.'),
-    sizeLimit: meta(quantity, 'The most it may hold.'),
+    sizeLimit: meta(quantity, 'Maximum size of the volume.'),
   },
 );
 
@@ -71,7 +71,7 @@ export const hostPathVolume = struct(
         'FileOrCreate',
         'Socket',
       ),
-      'What must be there, or is made.',
+      'Required type of the path, and whether to create it.',
     ),
   },
 );

@@ -20,7 +20,7 @@ export const serviceKind: Kind = {
   categories: ['all'],
   codec: meta(
     objectOf('Service', 'v1', serviceSpec, serviceStatus),
-    'One name and one address for all pods that it selects.',
+    'A stable name and IP address for the selected pods.',
   ),
   selectableFields: ['spec.clusterIP', 'spec.type'],
   nameErrors: serviceNameErrors,

@@ -11,9 +11,9 @@ export const servicePort = struct(
   'ServicePort',
   { port: meta(int32, 'The port on the address of the Service.') },
   {
-    appProtocol: meta(text, 'What is spoken there, such as kubernetes.io/ws.'),
+    appProtocol: meta(text, 'Application protocol, such as kubernetes.io/ws.'),
     name: meta(text, 'Unique in the Service; needed when there is more than one port.'),
-    nodePort: meta(int32, 'The port on every node; given by the cluster when absent.'),
+    nodePort: meta(int32, 'The port on every node; allocated when absent.'),
     protocol: meta(protocol, { description: 'TCP, UDP or SCTP.', default: 'TCP' }),
     targetPort: meta(intOrString, 'The port of the pods, by number or by name; the same port when absent.'),
   },
@@ -41,41 +41,46 @@ export const serviceSpec = struct(
   {},
   {
     allocateLoadBalancerNodePorts: meta(flag, {
-      description: 'Whether a LoadBalancer is given node ports that it does not say.',
+      description: 'Whether node ports are allocated automatically for a LoadBalancer.',
       default: true,
     }),
     clusterIP: meta(
       text,
-      'Its address, given by the cluster when absent; None: it has none, it is headless.',
+      'IP address of the Service; allocated when absent. None makes the Service headless.',
     ),
     clusterIPs: meta(list(text), {
       description: 'Its addresses; the first is clusterIP.',
       listType: 'atomic',
     }),
     externalIPs: meta(list(text), {
-      description: 'Further addresses at which nodes take packets for it.',
+      description: 'Additional IPs on which nodes accept traffic for the Service.',
       listType: 'atomic',
     }),
-    externalName: meta(text, 'Of an ExternalName: the name that it is another name for.'),
+    externalName: meta(text, 'For type ExternalName: the DNS name that the Service is an alias for.'),
     externalTrafficPolicy: meta(choice('Cluster', 'Local'), {
-      description:
-        'Local: what comes from outside goes to pods of the same node, with its source address kept.',
+      description: 'Local: external traffic goes only to pods on the receiving node and keeps its source IP.',
       default: 'Cluster',
     }),
-    healthCheckNodePort: meta(int32, 'Where a load balancer asks whether a node has pods; for policy Local.'),
+    healthCheckNodePort: meta(
+      int32,
+      'Port on which load balancers check a node for local endpoints; for policy Local.',
+    ),
     internalTrafficPolicy: meta(choice('Cluster', 'Local'), {
-      description: 'Local: what comes from a node goes to pods of that node.',
+      description: 'Local: internal traffic goes only to pods on the originating node.',
       default: 'Cluster',
     }),
     ipFamilies: meta(list(choice('IPv4', 'IPv6')), {
       description: 'Families of its addresses.',
       listType: 'atomic',
     }),
-    ipFamilyPolicy: meta(choice('SingleStack', 'PreferDualStack', 'RequireDualStack'), 'How many families.'),
+    ipFamilyPolicy: meta(
+      choice('SingleStack', 'PreferDualStack', 'RequireDualStack'),
+      'Single-stack or dual-stack.',
+    ),
     loadBalancerClass: meta(text, 'Which load balancer serves it; the built-in one when absent.'),
-    loadBalancerIP: meta(text, 'The address wished for.'),
+    loadBalancerIP: meta(text, 'The requested load balancer IP.'),
     loadBalancerSourceRanges: meta(list(text), {
-      description: 'Networks that may come in by the load balancer; all when absent.',
+      description: 'Client CIDRs allowed through the load balancer; all when absent.',
       listType: 'atomic',
     }),
     ports: meta(list(servicePort), {
@@ -84,13 +89,13 @@ export const serviceSpec = struct(
       mergeKey: 'port',
       listMapKeys: ['port', 'protocol'],
     }),
-    publishNotReadyAddresses: meta(flag, 'True counts pods that are not ready.'),
+    publishNotReadyAddresses: meta(flag, 'If true, also publishes pods that are not ready.'),
     selector: meta(map(text), {
-      description: 'The labels of its pods; without it somebody else writes its Endpoints.',
+      description: 'Selects the pods; without it, Endpoints are managed externally.',
       ...WHOLE,
     }),
     sessionAffinity: meta(choice('None', 'ClientIP'), {
-      description: 'ClientIP: connections of one address go to one pod.',
+      description: 'ClientIP: connections from one address go to the same pod.',
       default: 'None',
     }),
     sessionAffinityConfig: affinityConfig,
@@ -99,7 +104,7 @@ export const serviceSpec = struct(
       'Which endpoints are preferred: PreferSameZone, PreferSameNode, PreferClose.',
     ),
     type: meta(choice('ClusterIP', 'NodePort', 'LoadBalancer', 'ExternalName'), {
-      description: 'How it is reached.',
+      description: 'How the Service is exposed.',
       default: 'ClusterIP',
     }),
   },
@@ -122,7 +127,7 @@ export const serviceStatus = struct(
       'LoadBalancerStatus',
       {},
       {
-        announcedBy: meta(text, 'The node that is to answer for the address; of the built-in load balancer.'),
+        announcedBy: meta(text, 'The node that announces the address; set by the built-in load balancer.'),
         ingress: meta(
           list(
             struct(
@@ -131,7 +136,7 @@ export const serviceStatus = struct(
               { hostname: text, ip: text, ipMode: text, ports: list(portStatus) },
             ),
           ),
-          { description: 'Where it is reached from outside.', listType: 'atomic' },
+          { description: 'External addresses of the load balancer.', listType: 'atomic' },
         ),
       },
     ),

@@ -10,7 +10,7 @@ export const claimSpec = struct(
   {},
   {
     accessModes: meta(list(text), {
-      description: 'How it is to be used: ReadWriteOnce, ReadOnlyMany, ReadWriteMany or ReadWriteOncePod.',
+      description: 'Requested access modes: ReadWriteOnce, ReadOnlyMany, ReadWriteMany or ReadWriteOncePod.',
       listType: 'atomic',
     }),
     dataSource: typedLocalObjectReference,
@@ -23,10 +23,10 @@ export const claimSpec = struct(
     ),
     volumeAttributesClassName: text,
     volumeMode: meta(choice('Filesystem', 'Block'), {
-      description: 'Files, or a device as it is.',
+      description: 'A file system or a raw block device.',
       default: 'Filesystem',
     }),
-    volumeName: meta(text, 'The volume that it is bound to, or is to be bound to.'),
+    volumeName: meta(text, 'Name of the bound or requested volume.'),
   },
 );
 

@@ -24,13 +24,13 @@ export const claimStatus = struct(
   'PersistentVolumeClaimStatus',
   {},
   {
-    accessModes: meta(list(text), { description: 'Those of the volume.', listType: 'atomic' }),
+    accessModes: meta(list(text), { description: 'Access modes of the bound volume.', listType: 'atomic' }),
     allocatedResourceStatuses: map(text),
     allocatedResources: quantities,
-    capacity: meta(quantities, 'What the volume holds: it may be more than was asked for.'),
+    capacity: meta(quantities, 'Actual capacity of the volume; may exceed the request.'),
     conditions: meta(list(condition), { listType: 'map', mergeKey: 'type' }),
     currentVolumeAttributesClassName: text,
-    phase: meta(choice('Pending', 'Bound', 'Lost'), 'Whether it has a volume.'),
+    phase: meta(choice('Pending', 'Bound', 'Lost'), 'Whether the claim is bound.'),
   },
 );
 
@@ -47,7 +47,7 @@ export const claimKind: Kind = {
   categories: [],
   codec: meta(
     objectOf('PersistentVolumeClaim', 'v1', claimSpec, claimStatus),
-    'Asks for storage; pods mount the volume that it is given.',
+    'A request for storage; pods mount the volume bound to it.',
   ),
   defaults: (claim: VolumeClaim) => {
     claim.spec ??= {};

@@ -13,7 +13,7 @@ import { checkVolume, checkVolumeUpdate } from './volume-rules.ts';
 
 const csi = struct(
   'CSIPersistentVolumeSource',
-  { driver: meta(text, 'The driver.'), volumeHandle: meta(text, "The driver's own name for the volume.") },
+  { driver: meta(text, 'The driver.'), volumeHandle: meta(text, "The driver's ID for the volume.") },
   {
     controllerExpandSecretRef: secretReference,
     controllerPublishSecretRef: secretReference,
@@ -45,24 +45,27 @@ export const volumeSpec = struct(
   {},
   {
     accessModes: meta(list(text), {
-      description: 'How it can be used: ReadWriteOnce, ReadOnlyMany, ReadWriteMany or ReadWriteOncePod.',
+      description: 'Supported access modes: ReadWriteOnce, ReadOnlyMany, ReadWriteMany or ReadWriteOncePod.',
       listType: 'atomic',
     }),
-    capacity: meta(quantities, 'What it holds, as `storage`.'),
-    claimRef: meta(objectReference, 'The claim that has it, or without uid the one that is to have it.'),
-    mountOptions: meta(list(text), { description: 'Options of its mounts.', listType: 'atomic' }),
+    capacity: meta(quantities, 'Capacity of the volume, as `storage`.'),
+    claimRef: meta(
+      objectReference,
+      'The bound claim or, without uid, the claim that the volume is reserved for.',
+    ),
+    mountOptions: meta(list(text), { description: 'Mount options.', listType: 'atomic' }),
     nodeAffinity: meta(
       struct('VolumeNodeAffinity', {}, { required: nodeSelector }),
-      'The nodes from which it can be reached; all when absent.',
+      'Nodes with access to the volume; all when absent.',
     ),
     persistentVolumeReclaimPolicy: meta(choice('Delete', 'Recycle', 'Retain'), {
-      description: 'What becomes of it when its claim is gone.',
+      description: 'What happens to the volume when its claim is deleted.',
       default: 'Retain',
     }),
-    storageClassName: meta(anyText, 'Only claims of the same class get it.'),
+    storageClassName: meta(anyText, 'Only claims of the same class can bind the volume.'),
     volumeAttributesClassName: text,
     volumeMode: meta(choice('Filesystem', 'Block'), {
-      description: 'Files, or a device as it is.',
+      description: 'A file system or a raw block device.',
       default: 'Filesystem',
     }),
     ...sources,
@@ -74,10 +77,10 @@ export const volumeStatus = struct(
   {},
   {
     lastPhaseTransitionTime: time,
-    message: meta(text, 'Why it is so.'),
+    message: meta(text, 'Why the volume is in this phase.'),
     phase: meta(
       choice('Pending', 'Available', 'Bound', 'Released', 'Failed'),
-      'Whether it can be had; Released: its claim is gone, and its data is not.',
+      'Availability of the volume. Released: the claim was deleted and the data remains.',
     ),
     reason: text,
   },

@@ -32,13 +32,13 @@ export const snapshotClassKind: Kind = {
         metadata: objectMeta,
         deletionPolicy: meta(
           choice('Delete', 'Retain'),
-          'Whether a snapshot goes when its VolumeSnapshot is gone.',
+          'Whether a snapshot is deleted with its VolumeSnapshot.',
         ),
-        driver: meta(text, 'The CSI driver that takes them.'),
+        driver: meta(text, 'The CSI driver that creates the snapshots.'),
       },
-      { parameters: meta(map(anyText), 'For the driver.') },
+      { parameters: meta(map(anyText), 'Parameters passed to the driver.') },
     ),
-    'How a driver makes snapshots.',
+    'Settings with which a driver creates snapshots.',
   ),
 };
 

@@ -13,8 +13,8 @@ const source = struct(
   'VolumeSnapshotContentSource',
   {},
   {
-    snapshotHandle: meta(text, "The driver's own name for a snapshot that is there already."),
-    volumeHandle: meta(text, "The driver's own name for the volume that it is taken of."),
+    snapshotHandle: meta(text, "The driver's ID for an existing snapshot."),
+    volumeHandle: meta(text, "The driver's ID for the source volume."),
   },
 );
 
@@ -23,18 +23,18 @@ const contentSpec = struct(
   {
     deletionPolicy: meta(
       choice('Delete', 'Retain'),
-      'Whether the snapshot goes when its VolumeSnapshot is gone.',
+      'Whether the snapshot is deleted with its VolumeSnapshot.',
     ),
-    driver: meta(text, 'The CSI driver whose it is.'),
-    source: meta(source, 'Exactly one of its fields.'),
+    driver: meta(text, 'The CSI driver that manages the snapshot.'),
+    source: meta(source, 'Exactly one field must be set.'),
     volumeSnapshotRef: meta(
       objectReference,
-      'The VolumeSnapshot that has it, or without uid the one that is to have it.',
+      'The bound VolumeSnapshot or, without uid, the one that the content is reserved for.',
     ),
   },
   {
-    sourceVolumeMode: meta(choice('Filesystem', 'Block'), 'Whether the volume held files or was a device.'),
-    volumeSnapshotClassName: meta(anyText, 'The class it was taken by.'),
+    sourceVolumeMode: meta(choice('Filesystem', 'Block'), 'Mode of the source volume: Filesystem or Block.'),
+    volumeSnapshotClassName: meta(anyText, 'The class used to create the snapshot.'),
   },
 );
 
@@ -42,11 +42,11 @@ const contentStatus = struct(
   'VolumeSnapshotContentStatus',
   {},
   {
-    creationTime: meta(epochNanos, 'The moment it shows, in nanoseconds since 1970.'),
+    creationTime: meta(epochNanos, 'When the snapshot was taken, in nanoseconds since 1970.'),
     error: snapshotError,
-    readyToUse: meta(flag, 'Whether volumes can be made of it.'),
-    restoreSize: meta(int64, 'What a volume made of it has to hold at least, in bytes.'),
-    snapshotHandle: meta(text, "The driver's own name for it."),
+    readyToUse: meta(flag, 'Whether volumes can be restored from the snapshot.'),
+    restoreSize: meta(int64, 'Minimum size of a restored volume, in bytes.'),
+    snapshotHandle: meta(text, "The driver's ID for the snapshot."),
     volumeGroupSnapshotHandle: text,
   },
 );
@@ -65,7 +65,7 @@ export const snapshotContentKind: Kind = {
   categories: [],
   codec: meta(
     objectOf('VolumeSnapshotContent', SNAPSHOT_API, contentSpec, contentStatus),
-    'The copy that belongs to a VolumeSnapshot, as its driver knows it.',
+    'The snapshot in the storage system that backs a VolumeSnapshot.',
   ),
   rules: ({ spec }: SnapshotContent, findings) => {
     const { source: given, volumeSnapshotRef: ref, volumeSnapshotClassName } = spec!;

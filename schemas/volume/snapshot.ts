@@ -13,21 +13,21 @@ export const SNAPSHOT_API = `${SNAPSHOT_GROUP}/v1`;
 
 export const snapshotError = meta(
   struct('VolumeSnapshotError', {}, { message: text, time }),
-  'What went wrong last; gone when it went well.',
+  'The last error; cleared on success.',
 );
 
 const source = struct(
   'VolumeSnapshotSource',
   {},
   {
-    persistentVolumeClaimName: meta(text, 'The claim whose volume it is taken of.'),
-    volumeSnapshotContentName: meta(text, 'The VolumeSnapshotContent of one that is there already.'),
+    persistentVolumeClaimName: meta(text, 'The claim to snapshot.'),
+    volumeSnapshotContentName: meta(text, 'The VolumeSnapshotContent of an existing snapshot.'),
   },
 );
 
 const snapshotSpec = struct(
   'VolumeSnapshotSpec',
-  { source: meta(source, 'Exactly one of its fields.') },
+  { source: meta(source, 'Exactly one field must be set.') },
   {
     volumeSnapshotClassName: meta(
       anyText,
@@ -40,11 +40,11 @@ const snapshotStatus = struct(
   'VolumeSnapshotStatus',
   {},
   {
-    boundVolumeSnapshotContentName: meta(text, 'What stands for it on the storage.'),
-    creationTime: meta(time, 'The moment it shows.'),
+    boundVolumeSnapshotContentName: meta(text, 'Name of the bound VolumeSnapshotContent.'),
+    creationTime: meta(time, 'When the snapshot was taken.'),
     error: snapshotError,
-    readyToUse: meta(flag, 'Whether volumes can be made of it.'),
-    restoreSize: meta(quantity, 'What a volume made of it has to hold at least.'),
+    readyToUse: meta(flag, 'Whether volumes can be restored from the snapshot.'),
+    restoreSize: meta(quantity, 'Minimum size of a restored volume.'),
     volumeGroupSnapshotName: text,
   },
 );
@@ -63,7 +63,7 @@ export const snapshotKind: Kind = {
   categories: [],
   codec: meta(
     objectOf('VolumeSnapshot', SNAPSHOT_API, snapshotSpec, snapshotStatus),
-    'Asks for a copy of a volume as it is at that moment.',
+    'A request for a point-in-time copy of a volume.',
   ),
   rules: ({ spec }: VolumeSnapshot, findings) => {
     checkOneSource(spec!.source, ['volumeSnapshotContentName', 'persistentVolumeClaimName'], findings);

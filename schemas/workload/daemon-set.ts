@@ -17,12 +17,12 @@ const rollingUpdate = struct(
   {},
   {
     maxSurge: meta(intOrString, {
-      description:
-        'Nodes that may have a new pod beside the old one: a number, or a share that is rounded up.',
+      description: 'Maximum nodes running both an old and a new pod: a number, or a percentage rounded up.',
       default: 0,
     }),
     maxUnavailable: meta(intOrString, {
-      description: 'Nodes whose pod may be missing meanwhile: a number, or a share that is rounded up.',
+      description:
+        'Maximum nodes with an unavailable pod during an update: a number, or a percentage rounded up.',
       default: 1,
     }),
   },
@@ -34,7 +34,7 @@ const updateStrategy = struct(
   {
     rollingUpdate,
     type: meta(choice('RollingUpdate', 'OnDelete'), {
-      description: 'Whether pods of a former template are replaced, or stay until somebody deletes them.',
+      description: 'Whether outdated pods are replaced automatically or only when deleted.',
       default: 'RollingUpdate',
     }),
   },
@@ -49,10 +49,10 @@ const daemonSetSpec = struct(
       default: 0,
     }),
     revisionHistoryLimit: meta(int32, {
-      description: 'How many former templates are kept to go back to.',
+      description: 'Number of old revisions to retain for rollback.',
       default: 10,
     }),
-    selector: meta(labelSelector, 'Which pods are its own; required, and never changed.'),
+    selector: meta(labelSelector, 'Selects the owned pods; required and immutable.'),
     updateStrategy,
   },
 );
@@ -66,18 +66,18 @@ const condition = struct(
 const daemonSetStatus = struct(
   'DaemonSetStatus',
   {
-    currentNumberScheduled: meta(int32, 'Nodes that are to have a pod and have one.'),
-    desiredNumberScheduled: meta(int32, 'Nodes that are to have a pod.'),
-    numberMisscheduled: meta(int32, 'Nodes that have a pod and would get none now.'),
+    currentNumberScheduled: meta(int32, 'Nodes that should run the pod and do.'),
+    desiredNumberScheduled: meta(int32, 'Nodes that should run the pod.'),
+    numberMisscheduled: meta(int32, 'Nodes that run the pod but should not.'),
     numberReady: meta(int32, 'Nodes whose pod is ready.'),
   },
   {
     collisionCount: meta(int32, 'Not used.'),
     conditions: meta(list(condition), { listType: 'map', mergeKey: 'type' }),
-    numberAvailable: meta(int32, 'Nodes whose pod has been ready for long enough.'),
-    numberUnavailable: meta(int32, 'Nodes that still lack such a pod.'),
+    numberAvailable: meta(int32, 'Nodes whose pod has been ready for minReadySeconds.'),
+    numberUnavailable: meta(int32, 'Nodes without an available pod.'),
     observedGeneration: int64,
-    updatedNumberScheduled: meta(int32, 'Nodes whose pod is of the newest template.'),
+    updatedNumberScheduled: meta(int32, 'Nodes whose pod uses the newest template.'),
   },
 );
 
@@ -95,7 +95,7 @@ export const daemonSetKind: Kind = {
   categories: ['all'],
   codec: meta(
     objectOf('DaemonSet', 'apps/v1', daemonSetSpec, daemonSetStatus),
-    'One pod on every node that the template fits.',
+    'Runs one pod on every eligible node.',
   ),
   defaults: fillDaemonSet,
   rules: checkDaemonSet,

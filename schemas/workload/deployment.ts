@@ -24,11 +24,11 @@ const rollingUpdate = struct(
   {},
   {
     maxSurge: meta(intOrString, {
-      description: 'Pods that there may be beyond `replicas`: a number, or a share that is rounded up.',
+      description: 'Maximum pods above `replicas`: a number, or a percentage rounded up.',
       default: SHARE,
     }),
     maxUnavailable: meta(intOrString, {
-      description: 'Pods that may be missing meanwhile: a number, or a share that is rounded down.',
+      description: 'Maximum unavailable pods during an update: a number, or a percentage rounded down.',
       default: SHARE,
     }),
   },
@@ -40,7 +40,7 @@ const strategy = struct(
   {
     rollingUpdate,
     type: meta(choice('RollingUpdate', 'Recreate'), {
-      description: 'Whether pods are replaced a few at a time, or all end before the first new one begins.',
+      description: 'Whether pods are replaced gradually, or all terminate before new ones are created.',
       default: 'RollingUpdate',
     }),
   },
@@ -53,11 +53,11 @@ const deploymentSpec = struct(
     ...replicated,
     paused: meta(flag, 'True: a new template is not rolled out until this is false again.'),
     progressDeadlineSeconds: meta(int32, {
-      description: 'Seconds without progress after which it is said to have failed.',
+      description: 'Seconds without progress after which the rollout is reported as failed.',
       default: 600,
     }),
     revisionHistoryLimit: meta(int32, {
-      description: 'How many ReplicaSets of former templates are kept to go back to.',
+      description: 'Number of old ReplicaSets to retain for rollback.',
       default: 10,
     }),
     strategy: meta(strategy, { patchStrategy: 'retainKeys' }),
@@ -75,9 +75,9 @@ const deploymentStatus = struct(
   {},
   {
     ...replicatedStatus,
-    collisionCount: meta(int32, 'Names of ReplicaSets that were taken by others.'),
+    collisionCount: meta(int32, 'Number of ReplicaSet name collisions.'),
     conditions: meta(list(condition), { listType: 'map', mergeKey: 'type' }),
-    unavailableReplicas: meta(int32, 'Pods that are still missing.'),
+    unavailableReplicas: meta(int32, 'Number of unavailable pods.'),
     updatedReplicas: meta(int32, 'Pods of the newest template.'),
   },
 );

@@ -26,16 +26,16 @@ const jobStatus = struct(
   'JobStatus',
   {},
   {
-    active: meta(int32, 'Pods that are there and neither have ended nor are on their way out.'),
-    completedIndexes: meta(text, 'Of an indexed Job, as `1,3-5`.'),
-    completionTime: meta(time, 'When it was complete.'),
+    active: meta(int32, 'Pending and running pods that are not terminating.'),
+    completedIndexes: meta(text, 'Completed indexes of an indexed Job, such as `1,3-5`.'),
+    completionTime: meta(time, 'When the Job completed.'),
     conditions: meta(list(condition), { listType: 'atomic' }),
     failed: meta(int32, 'Pods that have failed.'),
     ready: meta(int32, 'Pods that are ready.'),
-    startTime: meta(time, 'When it began, or was last resumed.'),
+    startTime: meta(time, 'When the Job started or was last resumed.'),
     succeeded: meta(int32, 'Pods that have succeeded.'),
-    terminating: meta(int32, 'Pods that are on their way out.'),
-    uncountedTerminatedPods: meta(uncounted, "Kubernetes' own book-keeping; here it is empty."),
+    terminating: meta(int32, 'Pods that are terminating.'),
+    uncountedTerminatedPods: meta(uncounted, 'Internal to Kubernetes; always empty in Troupe.'),
   },
 );
 
@@ -52,7 +52,7 @@ export const jobKind: Kind = {
   categories: ['all'],
   codec: meta(
     objectOf('Job', 'batch/v1', jobSpec, jobStatus),
-    'Pods that run until so many of them have succeeded.',
+    'Runs pods until a given number of them succeed.',
   ),
   defaults: (job: Job) => {
     fillJobSpec(job.spec!);

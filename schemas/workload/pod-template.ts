@@ -17,7 +17,7 @@ import { struct } from '../shape.ts';
 
 export const podTemplate = meta(
   struct('PodTemplateSpec', { spec: podSpec }, { metadata: templateMeta }),
-  'What each pod is made from.',
+  'Template for each pod.',
 );
 export type PodTemplate = t.TypeOf<typeof podTemplate>;
 
@@ -27,17 +27,17 @@ export const replicated = {
     description: 'Seconds that a pod has to be ready before it counts as available.',
     default: 0,
   }),
-  replicas: meta(int32, { description: 'How many pods there are to be.', default: 1 }),
-  selector: meta(labelSelector, 'Which pods are its own; required, and never changed.'),
+  replicas: meta(int32, { description: 'Desired number of pods.', default: 1 }),
+  selector: meta(labelSelector, 'Selects the owned pods; required and immutable.'),
 };
 
 /** What their statuses have in common. */
 export const replicatedStatus = {
-  availableReplicas: meta(int32, 'Pods that have been ready for long enough.'),
+  availableReplicas: meta(int32, 'Pods that have been ready for minReadySeconds.'),
   observedGeneration: int64,
   readyReplicas: meta(int32, 'Pods that are ready.'),
-  replicas: meta(int32, 'Pods that are there and have not ended.'),
-  terminatingReplicas: meta(int32, 'Pods that are on their way out.'),
+  replicas: meta(int32, 'Pods that have not terminated.'),
+  terminatingReplicas: meta(int32, 'Pods that are terminating.'),
 };
 
 export interface Replicated {

@@ -46,7 +46,7 @@ export const replicaSetKind: Kind = {
   categories: ['all'],
   codec: meta(
     objectOf('ReplicaSet', 'apps/v1', replicaSetSpec, replicaSetStatus),
-    'A number of pods of one template. A Deployment makes one for each template that it has had.',
+    'Maintains a number of pods from one template. A Deployment creates one for each revision.',
   ),
   selectableFields: ['status.replicas'],
   defaults: (set: ReplicaSet) => {

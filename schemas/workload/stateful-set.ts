@@ -16,11 +16,11 @@ const rollingUpdate = struct(
   {
     maxUnavailable: meta(intOrString, {
       description:
-        'Pods that may be missing meanwhile: a number, or a share that is rounded down, to 1 at least.',
+        'Maximum unavailable pods during an update: a number, or a percentage rounded down to at least 1.',
       default: 1,
     }),
     partition: meta(int32, {
-      description: 'So many pods, from the first on, keep the former template.',
+      description: 'Number of pods, from the lowest ordinal, that keep the previous template.',
       default: 0,
     }),
   },
@@ -32,7 +32,7 @@ const updateStrategy = struct(
   {
     rollingUpdate,
     type: meta(choice('RollingUpdate', 'OnDelete'), {
-      description: 'Whether pods of a former template are replaced, or stay until somebody deletes them.',
+      description: 'Whether outdated pods are replaced automatically or only when deleted.',
       default: 'RollingUpdate',
     }),
   },
@@ -56,14 +56,14 @@ const statefulSetSpec = struct(
     ordinals: struct(
       'StatefulSetOrdinals',
       {},
-      { start: meta(int32, { description: 'The number of the first pod.', default: 0 }) },
+      { start: meta(int32, { description: 'Ordinal of the first pod.', default: 0 }) },
     ),
     persistentVolumeClaimRetentionPolicy: struct(
       'StatefulSetPersistentVolumeClaimRetentionPolicy',
       {},
       {
-        whenDeleted: meta(policy, 'What becomes of the claims when the set is deleted.'),
-        whenScaled: meta(policy, 'What becomes of those whose pods are too many.'),
+        whenDeleted: meta(policy, 'What happens to the claims when the set is deleted.'),
+        whenScaled: meta(policy, 'What happens to the claims when the set is scaled down.'),
       },
     ),
     podManagementPolicy: meta(choice('OrderedReady', 'Parallel'), {
@@ -71,14 +71,13 @@ const statefulSetSpec = struct(
       default: 'OrderedReady',
     }),
     revisionHistoryLimit: meta(int32, {
-      description: 'How many former templates are kept to go back to.',
+      description: 'Number of old revisions to retain for rollback.',
       default: 10,
     }),
-    serviceName: meta(anyText, 'The headless Service below which each pod has a name of its own.'),
+    serviceName: meta(anyText, 'The headless Service under which each pod gets a DNS name.'),
     updateStrategy,
     volumeClaimTemplates: meta(list(claimTemplate), {
-      description:
-        'Each pod has a claim of its own for each of these; it is mounted by the name of the template.',
+      description: "Each pod gets one claim per template, mounted by the template's name.",
       listType: 'atomic',
     }),
   },
@@ -97,11 +96,11 @@ const statefulSetStatus = struct(
     availableReplicas,
     collisionCount: meta(int32, 'Not used.'),
     conditions: meta(list(condition), { listType: 'map', mergeKey: 'type' }),
-    currentReplicas: meta(int32, 'Pods of the template that all had before.'),
-    currentRevision: meta(text, 'Names that template.'),
+    currentReplicas: meta(int32, 'Pods at the current revision.'),
+    currentRevision: meta(text, 'The revision in use before the update.'),
     observedGeneration,
     readyReplicas,
-    updateRevision: meta(text, 'Names the newest template.'),
+    updateRevision: meta(text, 'The revision of the newest template.'),
     updatedReplicas: meta(int32, 'Pods of the newest template.'),
   },
 );
@@ -120,7 +119,7 @@ export const statefulSetKind: Kind = {
   categories: ['all'],
   codec: meta(
     objectOf('StatefulSet', 'apps/v1', statefulSetSpec, statefulSetStatus),
-    'Pods that keep their names, and each its own storage.',
+    'Runs pods with stable names and per-pod storage.',
   ),
   defaults: fillStatefulSet,
   rules: checkStatefulSet,

@@ -102,7 +102,7 @@ test('says what is missing and how to get it', async () => {
   const environment = { NATS_SERVER: join(directory, 'none') };
   await expect(start({ environment })).rejects.toMatchObject({
     code: 'SETUP',
-    message: `NATS_SERVER is "${join(directory, 'none')}", which is not a program`,
+    message: `NATS_SERVER is "${join(directory, 'none')}", which is not an executable`,
   });
 });
 

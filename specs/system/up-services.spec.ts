@@ -120,7 +120,8 @@ test('a host that says other ranges than the cluster has is refused', async () =
   const context = placeOf(cluster.directory).context;
   const words = ['host', '--name', 'other', '--context-file', context, '--service-cluster-ip-range'];
   const { code, stderr } = await troupe([...words, '10.98.0.0/24']);
-  const why = 'Invalid value: "10.98.0.0/24": cluster "spec" has 10.97.0.0/24, settled when it began';
+  const why =
+    'Invalid value: "10.98.0.0/24": cluster "spec" was created with 10.97.0.0/24, which cannot be changed';
   expect([code, stderr.trim().split('\n').at(-1)]).toEqual([
     1,
     `Error from server (Conflict): service-cluster-ip-range: ${why}`,

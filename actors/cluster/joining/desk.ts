@@ -92,7 +92,7 @@ export class JoinDesk {
       message.respond(encode(await answer(message)));
     } catch (error) {
       const fault = asTroupeError(error);
-      this.options.trace.log('info', 'nobody has joined', {
+      this.options.trace.log('info', 'join request rejected', {
         subject: message.subject,
         message: fault.message,
       });
@@ -119,7 +119,10 @@ export class JoinDesk {
     if (!isVoid) checkFree(asked, former, node?.record.object, clock.now());
     if (role === 'host' && !former) await this.checkSilent(name);
     if (signs && sealTo === undefined) {
-      throw new TroupeError('BAD_REQUEST', 'sealTo: a host that is to sign must name the key to seal for');
+      throw new TroupeError(
+        'BAD_REQUEST',
+        'sealTo: a signing host must provide a public key to encrypt the signing key for',
+      );
     }
     // Another machine had the name: its disk may hold a credential that is good, and would be for this one's pods.
     const isOther = former !== undefined && former.publicKey !== publicKey && former.expiresAt > clock.now();
@@ -173,7 +176,7 @@ export class JoinDesk {
       await writeKept(bucket, memberKey(member.role, member.name), record, revision);
     } catch (error) {
       if (!hasCode(error, 'STALE_REVISION')) throw error;
-      throw new TroupeError('CONFLICT', `another machine joins as "${member.name}" at this moment`);
+      throw new TroupeError('CONFLICT', `another machine is currently joining as "${member.name}"`);
     }
   }
 }

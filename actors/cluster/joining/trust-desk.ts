@@ -56,7 +56,7 @@ export class TrustDesk {
     const jwt = await sign({ role: 'token', name: id }, publicKey, spec.expiresAt);
     try {
       await writeKept(bucket, tokenKey(id), tokenRecord(id, spec, clock.now()), 0);
-      trace.log('info', 'a token was made', { token: id, role: spec.role });
+      trace.log('info', 'created a join token', { token: id, role: spec.role });
     } catch (error) {
       // Whoever asks again, since the answer was lost, has the same id, which is made from its key.
       if (!hasCode(error, 'STALE_REVISION')) throw error;

@@ -78,7 +78,7 @@ function conditionFor({ address, node, problem, since }: KeptBalanced) {
   const lastTransitionTime = timestamp(since);
   const base = { type: ASSIGNED, status: address === undefined ? 'False' : 'True', lastTransitionTime };
   if (address === undefined) return { ...base, reason: 'NotAssigned', message: problem ?? '' };
-  const who = node === undefined ? 'no node can answer for it' : `node ${node} is to answer for it`;
+  const who = node === undefined ? 'no node can announce it' : `announced by node ${node}`;
   const message = [address, who, ...(problem === undefined ? [] : [problem])].join('; ');
   return { ...base, reason: node === undefined ? 'NoNode' : 'Assigned', message };
 }
@@ -89,7 +89,7 @@ export function checkServiceStatus(after: KubeObject, findings: Findings): void 
   if (spec?.type !== 'LoadBalancer') {
     findings.forbidden('status.loadBalancer', 'may only be used when `spec.type` is "LoadBalancer"');
   } else if (isBalanced(spec)) {
-    const other = 'another load balancer writes it for Services of its spec.loadBalancerClass';
-    findings.forbidden('status.loadBalancer', `is given by the cluster; ${other}`);
+    const other = 'an external load balancer may set it only on Services with its spec.loadBalancerClass';
+    findings.forbidden('status.loadBalancer', `is set by the cluster; ${other}`);
   }
 }

@@ -25,7 +25,7 @@ export function poolTextIn(config: KubeObject | undefined): string | undefined {
 export function poolIn(config: KubeObject | undefined, services: string): PoolNow {
   const text = poolTextIn(config);
   const where = `${FIELD} in configmap ${NAMESPACE}/${NAME}`;
-  if (text === undefined) return { pool: undefined, problem: `there is no pool of addresses: no ${where}` };
+  if (text === undefined) return { pool: undefined, problem: `no address pool is configured: no ${where}` };
   try {
     return { pool: balancerPool(text, services), problem: '' };
   } catch (error) {

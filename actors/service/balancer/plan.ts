@@ -47,7 +47,7 @@ export function planAddress(
     if (isFree(address)) claim.push(address);
     if (claim.length >= MOST_TRIED) break;
   }
-  return claim.length > 0 ? { claim } : { problem: `no address of the pool ${pool.text} is left` };
+  return claim.length > 0 ? { claim } : { problem: `address pool ${pool.text} is exhausted` };
 }
 
 /**

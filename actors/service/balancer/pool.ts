@@ -16,9 +16,9 @@ export function balancerPool(text: string, services?: string): Pool {
   const ranges = joined(partsOf(text).map((part) => rangeOf(part, text)));
   const others = services === undefined ? undefined : parseRange(services);
   if (others && ranges.some(({ first, last }) => first <= others.last && others.first <= last))
-    throw wrong(text, `must not overlap ${services}, the addresses of services`);
+    throw wrong(text, `must not overlap ${services}, the Service CIDR`);
   const size = ranges.reduce((sum, { first, last }) => sum + last - first + 1, 0);
-  if (size > MOST_ADDRESSES) throw wrong(text, `must not hold more than ${MOST_ADDRESSES} addresses`);
+  if (size > MOST_ADDRESSES) throw wrong(text, `must not contain more than ${MOST_ADDRESSES} addresses`);
   return {
     size,
     reserved: 0,

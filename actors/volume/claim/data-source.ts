@@ -47,7 +47,7 @@ export function dataSourceOf(
   }
   // Names of CSI drivers are plain domain names.
   if (provisioner.includes('/'))
-    return `${provisioner} makes empty volumes only, and the claim has a dataSource`;
+    return `${provisioner} provisions only empty volumes, but the claim has a dataSource`;
   const asked = { key, name, provisioner, table, sizeBytes: sizeOf(claim) };
   const found = kind === 'VolumeSnapshot' ? snapshotSource(asked) : claimSource(asked, claim);
   if (typeof found !== 'string') return found;
@@ -74,7 +74,7 @@ function snapshotSource({ key, name, provisioner, table, sizeBytes }: Asked): Da
     return `snapshotContent ${bound} is not bound to snapshot ${name}`;
   }
   if (content!.spec!.driver !== provisioner) {
-    return `snapshot ${name} is of driver ${content!.spec!.driver}, the claim's class of ${provisioner}`;
+    return `snapshot ${name} uses driver ${content!.spec!.driver}, but the claim's class uses ${provisioner}`;
   }
   // The snapshot itself stays until volumes that were to be made of it are made.
   if (isEnding(content!)) return `snapshot ${name} is currently being deleted`;
@@ -101,7 +101,7 @@ function claimSource(
   const { csi, nodeAffinity, capacity } = volume;
   if (csi?.driver !== provisioner) {
     const driver = csi ? `driver ${csi.driver}` : 'no CSI driver';
-    return `the volume of PVC ${name} is of ${driver}, the claim's class of ${provisioner}`;
+    return `the volume of PVC ${name} uses ${driver}, but the claim's class uses ${provisioner}`;
   }
   if (source.spec?.volumeMode !== claim.spec?.volumeMode) {
     return `the source PVC and destination PVCs must have the same volume mode for cloning`;

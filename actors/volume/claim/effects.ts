@@ -60,7 +60,7 @@ const expand: PerformEffect = async ({ volume }: { volume: string }, scope) => {
   if (node === undefined) {
     return {
       type: 'claim.unexpanded',
-      message: `no node that can reach it is ready and serves ${provisioner}`,
+      message: `no ready node with access to it runs ${provisioner}`,
     };
   }
   const source = JSON.parse(JSON.stringify({ local, hostPath, nfs, csi })) as VolumeSource;
@@ -76,7 +76,7 @@ const expand: PerformEffect = async ({ volume }: { volume: string }, scope) => {
       const [size, wanted] = [formatBytes(capacityBytes), formatBytes(sizeBytes)];
       return {
         type: 'claim.unexpanded',
-        message: `it holds ${size}, less than the ${wanted} that were asked for`,
+        message: `its capacity is ${size}, less than the requested ${wanted}`,
       };
     }
     await scope.ask(volumeId(volume), { type: 'volume.grown', sizeBytes: capacityBytes });

@@ -20,7 +20,7 @@ export type Waits = t.TypeOf<typeof Waits>;
 export const Order = t.intersection(
   [
     t.type({
-      node: meta(t.string, 'Who is asked to make it.'),
+      node: meta(t.string, 'The node asked to provision the volume.'),
       storageClass: t.string,
       provisioner: t.string,
       parameters: t.record(t.string, t.string),
@@ -28,11 +28,11 @@ export const Order = t.intersection(
     }),
     t.partial({
       mountOptions: t.array(t.string),
-      from: meta(ContentSource, 'What it is to hold from the beginning.'),
+      from: meta(ContentSource, 'The source of the initial data.'),
       isChosen: meta(t.boolean, 'A pod that uses the claim is on that node.'),
       place: meta(
         t.string,
-        'Only other nodes of this place know what was made; absent: all that serve the provisioner.',
+        'Only nodes in this topology can see the provisioned volume; absent: all that run the provisioner.',
       ),
     }),
   ],
@@ -77,7 +77,11 @@ export const ClaimProvisioned = t.type(
 
 /** None was made, and nothing is left of the attempt. */
 export const ClaimUnprovisioned = t.type(
-  { type: t.literal('claim.unprovisioned'), message: t.string, node: meta(t.string, 'Who was asked.') },
+  {
+    type: t.literal('claim.unprovisioned'),
+    message: t.string,
+    node: meta(t.string, 'The recipient of the request.'),
+  },
   'ClaimUnprovisioned',
 );
 

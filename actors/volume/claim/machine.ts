@@ -272,7 +272,7 @@ export const claimMachine = setup({
           {
             guard: 'isLongMissing',
             target: 'backingOff',
-            actions: [failed(({ node }) => `node "${node}" is no more`), 'fail'],
+            actions: [failed(({ node }) => `node "${node}" no longer exists`), 'fail'],
           },
           { guard: 'isOfMaker', actions: 'miss' },
         ],

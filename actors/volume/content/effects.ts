@@ -23,7 +23,7 @@ function makerOf({ object, view, uid }: EffectScope): string | undefined {
   return storageTableOf(view).makerFor(specOf(object).driver, uid, undefined, isAllowed);
 }
 
-const nobody = ({ driver }: { driver: string }) => `no node that can reach it is ready and serves ${driver}`;
+const nobody = ({ driver }: { driver: string }) => `no ready node with access to it runs ${driver}`;
 
 const take: PerformEffect = async ({ repeats }: { repeats: number }, scope) => {
   const { object } = scope;

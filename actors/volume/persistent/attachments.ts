@@ -42,7 +42,7 @@ export function refusalOf(
   const isOnlyRead = isReadOnly && others.every((other) => other.isReadOnly);
   if (accessModes.includes('ReadOnlyMany') && isOnlyRead) return undefined;
   if (!accessModes.includes('ReadWriteOnce')) {
-    return 'volume can only be read: its access mode is ReadOnlyMany';
+    return 'volume is read-only: its access mode is ReadOnlyMany';
   }
   const elsewhere = others.filter((other) => other.node !== node);
   if (elsewhere.length === 0) return undefined;
@@ -58,11 +58,11 @@ export function lostNodes(attachments: Attachments): readonly string[] {
 
 function lostWords(others: readonly Attachment[]): string {
   const lost = others.find(({ isLost }) => isLost);
-  return lost ? ` of node "${lost.node}", which ${fateOf(lost)} and has not given it back yet` : '';
+  return lost ? ` of node "${lost.node}", which ${fateOf(lost)} and has not released it yet` : '';
 }
 
 export function fateOf({ isReplaced }: Pick<Attachment, 'isReplaced'>): string {
-  return isReplaced ? 'is another machine now' : 'was deleted';
+  return isReplaced ? 'was replaced by another machine' : 'was deleted';
 }
 
 export function attached(

@@ -55,7 +55,7 @@ const remove: PerformEffect = async (params: { lostMachines: readonly string[] }
   }
   const maker = storageTableOf(scope.view).makerFor(provisioner, scope.uid, nodeAffinity?.required);
   if (maker === undefined) {
-    return { type: 'volume.stuck', message: `no node that can reach it is ready and serves ${provisioner}` };
+    return { type: 'volume.stuck', message: `no ready node with access to it runs ${provisioner}` };
   }
   const source = JSON.parse(JSON.stringify({ local, hostPath, nfs, csi })) as VolumeSource;
   try {

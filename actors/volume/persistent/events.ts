@@ -8,7 +8,7 @@ export const VolumeClaimed = t.type(
   {
     type: t.literal('volume.claim'),
     claim: t.type({ namespace: t.string, name: t.string, uid: t.string }),
-    spec: meta(t.UnknownRecord, 'What the claim asks for.'),
+    spec: meta(t.UnknownRecord, "The claim's request."),
   },
   'VolumeClaimed',
 );
@@ -58,7 +58,7 @@ export const VolumeNodeReplaced = t.type(
   {
     type: t.literal('volume.nodeReplaced'),
     node: t.string,
-    pods: meta(t.array(t.string), 'Uids of those that are no more, and whose volume it has.'),
+    pods: meta(t.array(t.string), 'UIDs of deleted pods to which the volume is still attached.'),
   },
   'VolumeNodeReplaced',
 );

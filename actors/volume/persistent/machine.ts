@@ -67,13 +67,15 @@ const lostWords = (nodes: readonly string[], isReplaced: boolean): Occurrence =>
   type: 'Warning',
   reason: isReplaced ? 'NodeReplaced' : 'NodeDeleted',
   message:
-    `Node ${nodes.join(', ')} ${fateOf({ isReplaced })} while its pods have the volume: it is theirs until the ` +
-    `machine gives it back, for ${DETACH_WITHIN_MS / 60_000} minutes at most`,
+    `Node ${nodes.join(', ')} ${fateOf({ isReplaced })} while its pods were using the volume: waiting ` +
+    `up to ${DETACH_WITHIN_MS / 60_000} minutes for the machine to release it`,
 });
 const givenUpWords = ({ attachments }: VolumeContext): Occurrence => {
   const isReplaced = Object.values(attachments).some((one) => one.isLost && one.isReplaced);
   const nodes = lostNodes(attachments).join(', ');
-  const message = `Node ${nodes} ${fateOf({ isReplaced })} and has not given the volume back: others may have it now`;
+  const message =
+    `Node ${nodes} ${fateOf({ isReplaced })} and did not release the ` +
+    'volume: it is now available to other nodes';
   return { type: 'Warning', reason: 'ForcedDetach', message };
 };
 

@@ -14,7 +14,7 @@ export const SnapshotOrder = t.intersection(
       deletionPolicy: t.string,
       parameters: t.record(t.string, t.string),
     }),
-    t.partial({ node: meta(t.string, 'The only one from which the volume can be reached.') }),
+    t.partial({ node: meta(t.string, 'The only node with access to the volume.') }),
   ],
   'SnapshotOrder',
 );

@@ -57,11 +57,13 @@ function forPending(snapshot: KnownSnapshot, table: StorageTable): Told | Waits 
   }
   const { driver, deletionPolicy, parameters = {} } = found;
   if (driver !== csi.driver) {
-    return cannot(`VolumeSnapshotClass ${className} is for driver ${driver}, the volume is of ${csi.driver}`);
+    return cannot(
+      `VolumeSnapshotClass ${className} is for driver ${driver}, but the volume uses ${csi.driver}`,
+    );
   }
   const required = nodeAffinity?.required;
   const node = required && table.makerFor(driver, '', required);
-  if (required && !node) return cannot(`no node that can reach the volume is ready and serves ${driver}`);
+  if (required && !node) return cannot(`no ready node with access to the volume runs ${driver}`);
   const { volumeHandle } = csi;
   const order = { driver, volumeHandle, volumeMode, className, deletionPolicy, parameters };
   return ordered(snapshot, { ...order, ...(node && { node }) }, cannot);

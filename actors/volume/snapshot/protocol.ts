@@ -3,10 +3,7 @@
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 
-const secrets = meta(
-  t.record(t.string, t.string),
-  'What a CSI driver wants to know of who asks. Never stored.',
-);
+const secrets = meta(t.record(t.string, t.string), 'Credentials for the CSI driver. Never stored.');
 
 /** `snapshot`: take one of a volume, or say how one is that was taken. */
 export const TakeSnapshot = t.intersection(
@@ -15,8 +12,8 @@ export const TakeSnapshot = t.intersection(
       name: meta(t.string, '`snapshot-` and the uid of the VolumeSnapshot.'),
       driver: t.string,
       source: t.union([
-        t.type({ volumeHandle: meta(t.string, 'The volume to take it of.') }),
-        t.type({ snapshotHandle: meta(t.string, 'One that is there already.') }),
+        t.type({ volumeHandle: meta(t.string, 'The source volume.') }),
+        t.type({ snapshotHandle: meta(t.string, 'An existing snapshot.') }),
       ]),
       parameters: meta(t.record(t.string, t.string), "The VolumeSnapshotClass'."),
     }),
@@ -32,11 +29,11 @@ export const SnapshotAnswer = t.union(
     t.intersection([
       t.type({
         done: t.literal(true),
-        handle: meta(t.string, "The driver's own name for it."),
-        isReady: meta(t.boolean, 'Volumes can be made of it; until then ask again.'),
+        handle: meta(t.string, "The driver's ID for the snapshot."),
+        isReady: meta(t.boolean, 'Whether volumes can be restored from it; poll until true.'),
       }),
       t.partial({
-        sizeBytes: meta(t.number, 'What a volume made of it holds at least.'),
+        sizeBytes: meta(t.number, 'Minimum size of a restored volume.'),
         takenAt: meta(t.number, 'Epoch milliseconds.'),
       }),
     ]),

@@ -6,9 +6,9 @@ const RunSeen = t.intersection(
   [
     t.type({ name: t.string, uid: t.string, createdAt: t.number, leaving: t.boolean }),
     t.partial({
-      end: meta(t.keyof({ Complete: null, Failed: null }), 'What it has come to.'),
+      end: meta(t.keyof({ Complete: null, Failed: null }), 'The outcome of the Job.'),
       endedAt: t.number,
-      manual: meta(t.boolean, 'Somebody has had it made beside the schedule.'),
+      manual: meta(t.boolean, 'The Job was created manually.'),
     }),
   ],
   'RunSeen',
@@ -20,7 +20,7 @@ export const CronSeen = t.type(
   {
     type: t.literal('cronjob.seen'),
     uid: t.string,
-    generation: meta(t.number, 'Of the CronJob when they were looked at.'),
+    generation: meta(t.number, "The CronJob's generation when the Jobs were observed."),
     revision: t.number,
     jobs: t.array(RunSeen),
   },

@@ -6,10 +6,10 @@ const PodSeen = t.type(
   {
     name: t.string,
     uid: t.string,
-    node: meta(t.string, 'That it is on, or is made for.'),
-    template: meta(t.string, 'Hash of the template that it was made from.'),
+    node: meta(t.string, 'The node that the pod runs on or is created for.'),
+    template: meta(t.string, "Hash of the pod's template."),
     phase: t.string,
-    leaving: meta(t.boolean, 'It is deleted.'),
+    leaving: meta(t.boolean, 'The pod is being deleted.'),
     createdAt: t.number,
     readySince: meta(t.number, 'Epoch milliseconds; 0: it is not ready.'),
   },
@@ -27,7 +27,7 @@ export const PodsSeen = t.intersection(
     t.type({
       type: t.literal('pods.seen'),
       uid: t.string,
-      generation: meta(t.number, 'Of the set when they were looked at.'),
+      generation: meta(t.number, "The set's generation when the pods were observed."),
       revision: t.number,
       pods: t.array(PodSeen),
     }),

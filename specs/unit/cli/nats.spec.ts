@@ -60,11 +60,11 @@ test.each([
 test('keys that are there are never made anew', async () => {
   const made = join(root, 'made');
   const kept = seedsIn(join(made, 'keys'), 'a');
-  const why = 'choose another --directory, or remove this one if nothing runs with them';
+  const why = 'choose another --directory, or remove this one if no server uses the keys';
   expect(await create(THREE, made)).toEqual({
     code: 1,
     out: '',
-    err: `error: ${made}/keys has the keys of a cluster already: ${why}\n`,
+    err: `error: ${made}/keys already contains cluster keys: ${why}\n`,
   });
   expect(readdirSync(made)).toEqual(['keys']);
   expect(readFileSync(kept, 'utf8')).toContain('"operator":"a"');
@@ -130,7 +130,7 @@ describe('renew', () => {
   test('without the key that signs certificates none is written', async () => {
     const before = read('10.0.0.1/server.crt');
     rmSync(join(directory(), 'keys/ca.key'));
-    expect((await renew()).err).toContain('keys/ca.key is missing, which signs certificates');
+    expect((await renew()).err).toMatch(/the certificate signing key \S+keys\/ca\.key is missing/);
     expect(read('10.0.0.1/server.crt')).toBe(before);
   });
 });

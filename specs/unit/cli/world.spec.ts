@@ -46,6 +46,6 @@ test('a file beyond all measure is not even read', async () => {
   await truncate(path, 9 * 1024 * 1024);
   await expect(sources(path, false)).rejects.toMatchObject({
     code: 'TOO_LARGE',
-    message: `error parsing ${path}: the file has 9437184 bytes; at most 8388608 are read`,
+    message: `error parsing ${path}: the file has 9437184 bytes; the limit is 8388608`,
   });
 });

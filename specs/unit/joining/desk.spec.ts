@@ -175,7 +175,7 @@ test('the keys go to a host whose token says so, sealed for it, and to nobody el
   const plain = await scene({ role: 'host' });
   expect((await plain.join('h1', newKey(), 'host', 't1', { sealTo })).keys).toBeUndefined();
   const { join, used } = await scene({ role: 'host', signs: true });
-  expect((await join('h1', newKey(), 'host')).message).toContain('must name the key to seal for');
+  expect((await join('h1', newKey(), 'host')).message).toContain('must provide a public key');
   expect((await join('h1', newKey(), 'host', 't1', { sealTo: 'x' })).message).toContain('sealTo: must be');
   expect(await used()).toBe(0);
   const joined = await join('h1', newKey(), 'host', 't1', { sealTo });

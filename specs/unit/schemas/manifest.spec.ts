@@ -84,8 +84,8 @@ test.each([
   ['a: &a\n  b: *a\n', 'line 2: nested more than 64 levels deep'],
   [`a: ${'['.repeat(100)}${']'.repeat(100)}`, 'line 1: nested more than 64 levels deep'],
   [`a: ${'['.repeat(100_000)}`, 'line 1: nested more than 64 levels deep'],
-  ['a: 1\nb: .inf\n', 'line 2: .inf is not a number that JSON has'],
-  ['? {a: 1}\n: 2\n', 'line 1: a key must be a single word'],
+  ['a: 1\nb: .inf\n', 'line 2: .inf is not a valid JSON number'],
+  ['? {a: 1}\n: 2\n', 'line 1: a key must be a scalar'],
   ['- a\n', 'line 1: an object with apiVersion and kind was expected'],
   ['hello\n', 'line 1: an object with apiVersion and kind was expected'],
 ])('refuses a bad file (%#)', (text, reason) => {
@@ -104,7 +104,7 @@ test('many keys are read in seconds, and more aliases than anybody writes are re
 
 test('refuses a file that is too large before reading it', () => {
   expect(refusal('a: "ä"', { maxBytes: 6 })).toBe(
-    'TOO_LARGE error parsing web.yaml: the file has 7 bytes; at most 6 are read',
+    'TOO_LARGE error parsing web.yaml: the file has 7 bytes; the limit is 6',
   );
 });
 

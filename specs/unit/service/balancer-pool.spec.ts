@@ -37,7 +37,7 @@ test.each(['x', '192.0.2.9-192.0.2.1', '192.0.2.0/33', '192.0.2.0/x', '1-2-3', '
 test.each(['10.96.0.0/24', '10.95.255.250-10.96.0.0', '192.0.2.1,10.96.255.255'])(
   '%s is no pool where Services have such addresses',
   (text) => {
-    const problem = `load balancer pool: Invalid value: "${text}": must not overlap ${SERVICES}, the addresses of services`;
+    const problem = `load balancer pool: Invalid value: "${text}": must not overlap ${SERVICES}, the Service CIDR`;
     const where = 'pool in configmap kube-system/load-balancer';
     expect(poolIn(poolConfig(text), SERVICES)).toEqual({ pool: undefined, problem: `${where}: ${problem}` });
     expect(poolIn(poolConfig(text), '10.97.0.0/16').pool?.text).toBe(text);
@@ -53,7 +53,7 @@ test('in its ConfigMap', () => {
   expect(poolIn(poolConfig('192.0.2.0/30'), SERVICES).pool?.size).toBe(4);
   expect(poolIn(undefined, SERVICES)).toEqual({
     pool: undefined,
-    problem: 'there is no pool of addresses: no pool in configmap kube-system/load-balancer',
+    problem: 'no address pool is configured: no pool in configmap kube-system/load-balancer',
   });
 });
 
@@ -64,7 +64,7 @@ const taken = () => false;
 
 test.each<[object, string | undefined, () => boolean, object]>([
   [{}, '192.0.2.1', taken, { keep: '192.0.2.1' }],
-  [{}, undefined, taken, { problem: 'no address of the pool 192.0.2.0/31 is left' }],
+  [{}, undefined, taken, { problem: 'address pool 192.0.2.0/31 is exhausted' }],
   [{ loadBalancerIP: '192.0.2.0' }, '192.0.2.1', free, { claim: ['192.0.2.0'] }],
   [
     { loadBalancerIP: '192.0.2.0' },

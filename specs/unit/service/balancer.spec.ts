@@ -70,7 +70,7 @@ describe('with a pool', () => {
         type: 'LoadBalancerAssigned',
         status: 'True',
         reason: 'Assigned',
-        message: `${addressOf(web)}; node n1 is to answer for it`,
+        message: `${addressOf(web)}; announced by node n1`,
       }),
     ]);
     expect(web.metadata.generation).toBe(1);
@@ -107,7 +107,7 @@ describe('with a pool', () => {
     expect(new Set(given.map(addressOf)).size).toBe(4);
     expect(given).toHaveLength(4);
     const waiting = all.find((one) => !addressOf(one));
-    expect(waiting.status.conditions[0].message).toBe(`no address of the pool ${POOL} is left`);
+    expect(waiting.status.conditions[0].message).toBe(`address pool ${POOL} is exhausted`);
     await until(client.delete('services', given[0].metadata.name));
     await settle();
     const now = await Promise.all(names.filter((name) => name !== given[0].metadata.name).map(get));
@@ -141,7 +141,7 @@ describe('with a pool', () => {
     await create('ours', { loadBalancerClass: 'troupe.dev/pool' });
     expect(addressOf(await get('ours'))).toMatch(/^192/);
     await expect(until(client.patch('services', 'ours', written, { subresource: 'status' }))).rejects.toThrow(
-      'status.loadBalancer: Forbidden: is given by the cluster',
+      'status.loadBalancer: Forbidden: is set by the cluster',
     );
   });
 
@@ -229,7 +229,7 @@ describe('with a pool', () => {
     await world.clock.advance(20_000);
     expect(addressOf(await get('web'))).toBe(address);
     expect(world.lines.map(({ message }) => message)).toContain(
-      'the pool of the load balancer is another: its ConfigMap counts',
+      'ignoring the configured load balancer pool: its ConfigMap takes precedence',
     );
   });
 
@@ -260,7 +260,7 @@ test('a pool with a slip of the pen, or made anew, takes no address from anybody
     const web = await get('web');
     return [addressOf(web), web.status.loadBalancer.announcedBy, web.status.conditions[0].message];
   };
-  const fine = [address, 'n1', `${address}; node n1 is to answer for it`];
+  const fine = [address, 'n1', `${address}; announced by node n1`];
   await until(client.apply(config('192.0.2.0/33')));
   const problem = /; pool in configmap kube-system\/load-balancer: .*Invalid value: "192\.0\.2\.0\/33"/;
   expect(await now()).toEqual([address, 'n1', expect.stringMatching(problem)]);
@@ -268,7 +268,7 @@ test('a pool with a slip of the pen, or made anew, takes no address from anybody
   await until(client.apply(config(POOL)));
   expect(await now()).toEqual(fine);
   await until(client.delete('configmaps', 'kube-system/load-balancer'));
-  expect(await now()).toEqual([address, 'n1', expect.stringMatching(/; there is no pool of addresses: /)]);
+  expect(await now()).toEqual([address, 'n1', expect.stringMatching(/; no address pool is configured: /)]);
   expect(await holderOf(address)).toBe('web');
   await until(client.apply(config(POOL)));
   expect(await now()).toEqual(fine);
@@ -282,7 +282,7 @@ test('without a pool it waits and says so; one that is configured later serves i
   client = world.client();
   bucket = await until(world.of('spec').store.bucket('troupe_spec'));
   const web = await create('web');
-  expect(web.status.conditions[0].message).toMatch(/^there is no pool of addresses/);
+  expect(web.status.conditions[0].message).toMatch(/^no address pool is configured/);
   await until(client.apply(config('nonsense')));
   await settle();
   expect((await get('web')).status.conditions[0].message).toMatch(
@@ -294,7 +294,7 @@ test('without a pool it waits and says so; one that is configured later serves i
   const refused = await get('web');
   expect([addressOf(refused), refused.status.conditions[0].message]).toEqual([
     undefined,
-    expect.stringMatching(/must not overlap 10\.96\.0\.0\/16, the addresses of services$/),
+    expect.stringMatching(/must not overlap 10\.96\.0\.0\/16, the Service CIDR$/),
   ]);
   await until(client.apply(config('192.0.2.8/32')));
   await settle();

@@ -32,15 +32,15 @@ test('a host that says nothing gives from what the first one said, also after al
 test.each([
   [
     { podNetwork: '172.28.0.0/16' },
-    'cluster-cidr: Invalid value: "172.28.0.0/16": cluster "spec" has 10.244.0.0/16',
+    'cluster-cidr: Invalid value: "172.28.0.0/16": cluster "spec" was created with 10.244.0.0/16',
   ],
   [
     { network: '10.96.0.0/16' },
-    'service-cluster-ip-range: Invalid value: "10.96.0.0/16": cluster "spec" has 10.97.0.0/28',
+    'service-cluster-ip-range: Invalid value: "10.96.0.0/16": cluster "spec" was created with 10.97.0.0/28',
   ],
   [
     { nodePorts: '30000-32767' },
-    'service-node-port-range: Invalid value: "30000-32767": cluster "spec" has 31000-31010',
+    'service-node-port-range: Invalid value: "30000-32767": cluster "spec" was created with 31000-31010',
   ],
 ])('a host that says otherwise is refused (%j)', async (services, expected) => {
   const world = new KernelWorld();
@@ -77,7 +77,7 @@ test.each([
     { serviceClusterIpRange: 'x' },
     '"x" for "--service-cluster-ip-range" flag: must be an IPv4 network with a prefix',
   ],
-  [{ serviceClusterIpRange: '10.244.0.0/20' }, 'flag: must not overlap 10.244.0.0/16, the addresses of pods'],
+  [{ serviceClusterIpRange: '10.244.0.0/20' }, 'flag: must not overlap 10.244.0.0/16, the cluster CIDR'],
   [
     { clusterCidr: '172.28.0.0/25' },
     '"--cluster-cidr" flag: must be an IPv4 network with a prefix of 12 to 24',

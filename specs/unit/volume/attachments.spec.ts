@@ -82,7 +82,7 @@ test('ReadWriteOncePod: one pod', async () => {
 test('ReadOnlyMany: all who only read', async () => {
   await bound(['ReadOnlyMany']);
   expect([await attach('a', 'n1', true), await attach('b', 'n2', true)]).toEqual([true, true]);
-  expect(await attach('c', 'n1')).toBe('volume can only be read: its access mode is ReadOnlyMany');
+  expect(await attach('c', 'n1')).toBe('volume is read-only: its access mode is ReadOnlyMany');
 });
 
 test('ReadWriteMany: all', async () => {
@@ -128,16 +128,14 @@ test('a machine whose Node is deleted has the volume until it gives it back', as
   await attach('a', 'n1');
   await world.remove('nodes', 'n1');
   expect(await attach('b', 'n2')).toBe(
-    'volume uses the ReadWriteOncePod access mode and is already in use by another pod of node "n1", ' +
-      'which was deleted and has not given it back yet',
+    'volume uses the ReadWriteOncePod access mode and is already in use by another pod of node "n1", which was deleted and has not released it yet',
   );
   await world.pass(300);
   expect(await attach('b', 'n2')).toMatch('already in use');
   await detach('a', 'n1');
   expect(await attach('b', 'n2')).toBe(true);
   expect(await world.eventsOf('pv')).toEqual([
-    'NodeDeleted: Node n1 was deleted while its pods have the volume: it is theirs until the machine gives it back, ' +
-      'for 6 minutes at most',
+    'NodeDeleted: Node n1 was deleted while its pods were using the volume: waiting up to 6 minutes for the machine to release it',
   ]);
   await world.pass(100);
   expect(await attach('c', 'n2')).toMatch('already in use');
@@ -153,13 +151,12 @@ test('it has it for six minutes at most, also when another machine is the Node b
   await world.storageNode('n1');
   await world.pass(155);
   expect(await attach('b', 'n2')).toBe(
-    'Multi-Attach error: volume is already used by pod(s) default/a of node "n1", ' +
-      'which was deleted and has not given it back yet',
+    'Multi-Attach error: volume is already used by pod(s) default/a of node "n1", which was deleted and has not released it yet',
   );
   await world.pass(6);
   expect(await attach('b', 'n2')).toBe(true);
   expect(await world.eventsOf('pv')).toContain(
-    'ForcedDetach: Node n1 was deleted and has not given the volume back: others may have it now',
+    'ForcedDetach: Node n1 was deleted and did not release the volume: it is now available to other nodes',
   );
 });
 
@@ -186,15 +183,15 @@ test('a machine whose name another one has taken has it for as long, once its po
   await world.clock.until(world.api.delete('pods', 'a', { gracePeriodSeconds: 0 }));
   await world.pass(300);
   expect(await attach('b', 'n2')).toBe(
-    'Multi-Attach error: volume is already used by pod(s) default/a of node "n1", ' +
-      'which is another machine now and has not given it back yet',
+    'Multi-Attach error: volume is already used by pod(s) default/a of node "n1", which was ' +
+      'replaced by another machine and has not released it yet',
   );
   await world.pass(90);
   expect(await attach('b', 'n2')).toBe(true);
   expect(await world.eventsOf('pv')).toEqual([
-    'NodeReplaced: Node n1 is another machine now while its pods have the volume: it is theirs until the machine ' +
-      'gives it back, for 6 minutes at most',
-    'ForcedDetach: Node n1 is another machine now and has not given the volume back: others may have it now',
+    'ForcedDetach: Node n1 was replaced by another machine and did not release the volume: it is now available to other nodes',
+    'NodeReplaced: Node n1 was replaced by another machine while its pods were using the ' +
+      'volume: waiting up to 6 minutes for the machine to release it',
   ]);
 });
 

@@ -79,7 +79,7 @@ test('who makes, enlarges and removes volumes is told them; volumes refer to the
 test.each([
   [
     { 'node-stage-secret-name': 's' },
-    'node-stage-secret-namespace]: Required value: a Secret has a name and a namespace',
+    'node-stage-secret-namespace]: Required value: a Secret reference needs both a name and a namespace',
   ],
   [
     { 'node-publish-secret-name': 's', 'node-publish-secret-namespace': KEY },

@@ -75,7 +75,7 @@ test.each([
   [{ selector: { matchLabels: { a: 'b' } } }, 'claim Selector is not supported'],
   [
     { dataSource: { kind: 'PersistentVolumeClaim', name: 'other' } },
-    'troupe.dev/local-path makes empty volumes only, and the claim has a dataSource',
+    'troupe.dev/local-path provisions only empty volumes, but the claim has a dataSource',
   ],
 ])('what nobody can make is not made: %j', async (asks, why) => {
   await world.make(storageClass('fast'));
@@ -216,7 +216,7 @@ test('a driver that makes a volume less large than it was asked to is asked agai
   expect(storage.asked.length).toBeLessThan(12);
   expect((await world.claim('web')).status?.capacity).toEqual({ storage: '1Gi' });
   expect(await world.eventsOf('web')).toContain(
-    `VolumeResizeFailed: resize volume "${volumeName}" failed: it holds 1Gi, less than the 3Gi that were asked for`,
+    `VolumeResizeFailed: resize volume "${volumeName}" failed: its capacity is 1Gi, less than the requested 3Gi`,
   );
   // To drivers this is no size, but "as asked".
   storage.grownBytes = 0;

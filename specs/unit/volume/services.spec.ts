@@ -61,12 +61,7 @@ test('while nobody serves it the claim waits, says why, and can go', async () =>
 });
 
 test.each([
-  [
-    'nonsense',
-    { made: 'yes' },
-    {},
-    'what "nats.troupe.dev/shared" answers to provision cannot be understood',
-  ],
+  ['nonsense', { made: 'yes' }, {}, 'invalid response from "nats.troupe.dev/shared" to provision'],
   [
     'a volume that is none',
     { done: true, capacityBytes: 1, source: {}, isOnNode: false },

@@ -137,15 +137,16 @@ test.each<[string, object, object, string]>([
     'a class of another driver',
     { volumeSnapshotClassName: 'usual' },
     { driver: 'other.example.com' },
-    'SnapshotContentCreationFailed: Failed to create snapshot content with error VolumeSnapshotClass usual is for ' +
-      `driver other.example.com, the volume is of ${DRIVER}`,
+    'SnapshotContentCreationFailed: Failed to create snapshot content with error VolumeSnapshotClass ' +
+      `usual is for driver other.example.com, but the volume uses ${DRIVER}`,
   ],
   [
     'half a Secret',
     { volumeSnapshotClassName: 'usual' },
     { parameters: { 'csi.storage.k8s.io/snapshotter-secret-name': 's' } },
     'SnapshotContentCreationFailed: Failed to create snapshot content with error ' +
-      'parameters[csi.storage.k8s.io/snapshotter-secret-namespace]: Required value: a Secret has a name and a namespace',
+      'parameters[csi.storage.k8s.io/snapshotter-secret-namespace]: Required value: a Secret reference needs both a name and a ' +
+      'namespace',
   ],
 ])('what cannot be had says why, and is deleted at once: %s', async (_what, spec, more, expected) => {
   await world.make(snapshotClass('usual', { ...USUAL, ...more }));
@@ -221,7 +222,7 @@ test('nonsense from a node is told, and asked for again', async () => {
   agent.storage.nonsense = 4;
   await world.make(snapshot('snap', 'data'));
   await world.pass(5);
-  expect((await taken()).status.error.message).toBe('what "n1" answers to snapshot cannot be understood');
+  expect((await taken()).status.error.message).toBe('invalid response from "n1" to snapshot');
   await world.pass(20);
   expect((await taken()).status).toMatchObject({ readyToUse: true });
   expect(agent.storage.snapshots.size).toBe(1);
@@ -318,7 +319,7 @@ test('provisioners without snapshots say so', async () => {
     claim('copy', '2Gi', { ...from('data', 'PersistentVolumeClaim'), storageClassName: 'local' }),
   );
   expect((await world.eventsOf('copy')).at(-1)).toMatch(
-    /"local": troupe.dev\/local-path makes empty volumes only, and the claim has a dataSource$/,
+    /"local": troupe.dev\/local-path provisions only empty volumes, but the claim has a dataSource$/,
   );
   await world.make(claim('plain', '2Gi', { storageClassName: 'local' }));
   await world.make(snapshot('snap', 'plain'));
