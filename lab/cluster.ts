@@ -28,24 +28,24 @@ export interface ClusterOptions {
   readonly cluster?: string;
   /** Simulated nodes, named `n1`, `n2`, … Default 1. */
   readonly nodes?: number;
-  /** Processes-to-be that share the actors. Default 1. */
+  /** Number of in-process hosts that share the actors. Default 1. */
   readonly hosts?: number;
   /** Containers are simulated; for real ones run `troupe up` and {@link connect}. */
   readonly runtime?: 'simulated';
   /**
-   * Where messages and records go: `memory` (default; nothing installed, nothing kept), `embedded` (a private
-   * nats-server in `directory`), or a server of your own.
+   * The message bus and store: `memory` (default; needs no server and persists nothing), `embedded` (a private
+   * nats-server in `directory`), or your own server.
    */
   readonly nats?: 'memory' | 'embedded' | NatsTarget;
   /** Private directory of the embedded server. */
   readonly directory?: string;
-  /** What images do on the simulated nodes; one that is not named runs for ever. */
+  /** Behaviour of images on the simulated nodes. Containers of unlisted images run until stopped. */
   readonly images?: Readonly<Record<string, SimulatedImage>>;
-  /** Kinds of your own, beside Troupe's. */
+  /** Custom kinds to serve in addition to the built-in ones. */
   readonly definitions?: readonly ActorDefinition[];
-  /** What Services are given from; settled when the cluster begins. */
+  /** IP and port ranges to allocate from; fixed when the cluster is created. */
   readonly services?: Partial<ServiceRanges>;
-  /** Addresses of load balancers: networks or ranges, separated by commas. */
+  /** Load balancer IPs, as comma-separated CIDRs or ranges. */
   readonly loadBalancerPool?: string;
   /** How much history the store keeps. Default for a new cluster: one hour and 256 MiB. */
   readonly historyRetention?: Retention;
@@ -64,7 +64,7 @@ interface Wiring {
 
 type Closer = () => Promise<void>;
 
-/** A running cluster, which is its own client. */
+/** A running cluster. It is also a {@link Client} of that cluster. */
 export class Cluster extends Client {
   readonly hosts: readonly RunningHost[];
   readonly nodes: readonly SimulatedNode[];
@@ -80,7 +80,7 @@ export class Cluster extends Client {
     this.#closers = parts.closers;
   }
 
-  /** Ends nodes, hosts and connections, last started first. */
+  /** Stops nodes, hosts and connections in reverse start order. */
   override async close(): Promise<void> {
     await super.close();
     for (let closer = this.#closers.pop(); closer; closer = this.#closers.pop()) await closer();
@@ -88,10 +88,8 @@ export class Cluster extends Client {
 }
 
 /**
- * Starts a cluster in this process and resolves when it takes pods.
- *
- * Errors: `SETUP` when `embedded` is asked for and there is no nats-server; `UNAVAILABLE` for a server that does not
- * answer.
+ * Starts a cluster in this process and resolves when it accepts pods. Errors: `SETUP` if `nats` is `embedded`
+ * and nats-server is not installed; `UNAVAILABLE` if the server does not respond.
  *
  * @example
  * ```ts

@@ -1,6 +1,6 @@
 // A fact on the wire, as hosts announce it and clients hear it.
 
-/** News of something that has become true, as a CloudEvent of specification 1.0. */
+/** A notification of a state change, in CloudEvents 1.0 format. */
 export interface Fact {
   readonly specversion: '1.0';
   readonly id: string;

@@ -3,11 +3,11 @@
 // Code behind these ports never knows which side it runs on.
 import type { TroupeError } from '../schemas/errors.ts';
 
-/** Time. Everything that waits, waits here, so that the simulation can move it. */
+/** The source of time and timers. All waiting uses it, so that a simulation can control time. */
 export interface Clock {
-  /** Milliseconds since the epoch. May jump; use it for what is stored and shown. */
+  /** Milliseconds since the epoch. May jump; use it for stored and displayed timestamps. */
   now(): number;
-  /** Milliseconds that only ever grow; use it to measure how long something took. */
+  /** Monotonic milliseconds; use it to measure durations. */
   monotonic(): number;
   /** Calls `run` once after `ms`. */
   after(ms: number, run: () => void): Timer;
@@ -19,7 +19,7 @@ export interface Timer {
   cancel(): void;
 }
 
-/** Chance. Seeded in the simulation; forked by name, so that a draw added in one place shifts no other. */
+/** The source of randomness, seeded in simulations. Named forks are independent of each other's draws. */
 export interface Random {
   /** A number in [0, 1). */
   next(): number;
@@ -92,24 +92,25 @@ export interface ServiceDescription {
 }
 
 /**
- * The bus. At most once, unordered between subjects, ordered within one sender and subject.
- * Errors: `UNAVAILABLE` (nobody listens or no connection: certainly not delivered), `TIMEOUT` (perhaps delivered),
- * `TOO_LARGE` (over {@link Bus.maxPayloadBytes}).
+ * The message bus. Delivery is at most once, and ordered only per sender and subject. Errors: `UNAVAILABLE` (no
+ * responders or no connection: not delivered), `TIMEOUT` (possibly delivered), `TOO_LARGE` (over
+ * {@link Bus.maxPayloadBytes}).
  */
 export interface Bus {
   readonly maxPayloadBytes: number;
-  /** With `reply`, answers go to that subject: a request passed on for somebody else. */
+  /** Publishes a message. Set `reply` to forward a request with its original reply subject. */
   publish(subject: string, data: Uint8Array, headers?: Headers, reply?: string): void;
   request(subject: string, data: Uint8Array, options: RequestOptions): Promise<Message>;
   /**
-   * One request, many answers. The answering side sends any number of messages to `reply` and ends with an empty
-   * one that carries the header `Troupe-End`; when that header's value is not `ok` it is a JSON Status and the
-   * iteration throws it as a TroupeError. Leaving the iteration publishes to `<reply>.cancel`.
+   * Sends one request and yields its responses. The responder sends any number of messages to `reply`, then an
+   * empty one with the header `Troupe-End`. A value other than `ok` is a JSON Status, which the iterator throws
+   * as a TroupeError. Exiting the loop publishes to `<reply>.cancel`.
    */
   stream(subject: string, data: Uint8Array, options: StreamOptions): AsyncIterable<Message>;
   /**
-   * The ground on which streams stand: listens on a new reply subject for the request that `send` will make.
-   * `onFailure` hears UNAVAILABLE when nobody listens or there is no connection, TIMEOUT when it was lost later.
+   * The transport for streams: subscribes to a new reply subject for the request that `send` makes. `onFailure`
+   * receives UNAVAILABLE if there are no responders or no connection, and TIMEOUT if the connection is lost
+   * later.
    */
   channel(
     subject: string,
@@ -129,10 +130,10 @@ export interface Bus {
     service: ServiceDescription,
     onMessage: (message: Message, endpoint: string) => void,
   ): Promise<Subscription>;
-  /** Calls at every change; returns the way to stop. */
+  /** Calls the listener at every status change; returns a function that unsubscribes. */
   onStatus(listener: (status: BusStatus) => void): () => void;
   readonly status: BusStatus;
-  /** Resolves when all that was published has reached the server. */
+  /** Resolves when all published messages have reached the server. */
   flush(): Promise<void>;
   close(): Promise<void>;
 }
@@ -259,23 +260,23 @@ export interface Durability {
 export interface Store {
   /** Opens a bucket and creates it when missing; a bucket whose settings differ is an error `CONFLICT`. */
   bucket(name: string, options?: BucketOptions): Promise<Bucket>;
-  /** Removes a bucket with all it holds; nothing happens when it is missing. */
+  /** Deletes a bucket and its contents; does nothing if it does not exist. */
   destroy(name: string): Promise<void>;
-  /** Of these buckets, none of which is made by that; default: of those opened here. */
+  /** Reports the durability of these buckets without creating them. Default: the buckets this store opened. */
   durability(buckets?: readonly string[]): Promise<Durability>;
   close(): Promise<void>;
 }
 
 export type TraceLevel = 'debug' | 'info' | 'warn' | 'error';
 
-/** What the code has to say to operators. Never secrets, never whole objects. */
+/** The operator log. Never log secrets or whole objects. */
 export interface Trace {
   log(level: TraceLevel, message: string, fields?: Record<string, unknown>): void;
   /** The same trace with fields added to every line. */
   with(fields: Record<string, unknown>): Trace;
 }
 
-/** All of it together, handed in once. */
+/** The dependencies injected into a host or agent. */
 export interface World {
   readonly clock: Clock;
   readonly random: Random;

@@ -1,32 +1,32 @@
 // The answer to `why`: where a pod may go and why not elsewhere. Data for people and programs; nothing is
 // stored as it is.
 
-/** What one node says to the pod, as a host sees it. */
+/** The scheduling result for one node, as computed by a host. */
 export interface NodeVerdict {
   readonly name: string;
   readonly fits: boolean;
-  /** In the words of Kubernetes' scheduler; empty when it fits. */
+  /** Reasons in the wording of Kubernetes' scheduler; empty if the pod fits. */
   readonly reasons: readonly string[];
-  /** Of those that fit: the sum of `scores`, and each with its weight. */
+  /** For a feasible node: the sum of the weighted `scores`. */
   readonly score?: number;
   readonly scores?: Readonly<Record<string, number>>;
-  /** What the node itself answered when it was asked last. */
+  /** The node's response to the last reservation request. */
   readonly answered?: readonly string[];
-  /** Of those that do not fit: others leaving would help. */
+  /** For an infeasible node: whether removing other pods would help. */
   readonly couldMakeRoom?: boolean;
-  /** Pods of lower rank, `namespace/name`, whose leaving would be enough. */
+  /** Lower-priority pods, as `namespace/name`, whose preemption would make room. */
   readonly victims?: readonly string[];
 }
 
-/** What was decided when the pod was bound, in short. */
+/** A summary of the scheduling decision at the time of binding. */
 export interface Decided {
   readonly at: string;
-  /** Nodes there were, and those that might have taken it. */
+  /** The number of nodes, and of feasible nodes. */
   readonly nodes: number;
   readonly fit: number;
-  /** The best of them. */
+  /** Scores of the best nodes. */
   readonly scores: Readonly<Record<string, number>>;
-  /** What the others said. */
+  /** Why the other nodes were filtered out. */
   readonly refused?: string;
 }
 
@@ -39,7 +39,7 @@ export interface PlacementReport {
   readonly state: string;
   readonly nodeName?: string;
   readonly nominatedNodeName?: string;
-  /** One sentence about now. */
+  /** A one-sentence summary of the current state. */
   readonly message: string;
   readonly decided?: Decided;
   readonly nodes: readonly NodeVerdict[];

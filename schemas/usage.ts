@@ -34,7 +34,7 @@ export const METRICS_VERSION = 'metrics.k8s.io/v1beta1';
 export interface UsedAmounts {
   readonly cpu: string;
   readonly memory: string;
-  /** Of containers: what they wrote to the node's disk. */
+  /** For containers: the bytes written to the node's disk. */
   readonly 'ephemeral-storage'?: string;
 }
 

@@ -9,11 +9,11 @@ import { NODE_PREFIX, POD_NETWORK } from '../node/effects.ts';
 import { addressPool, portPool } from './ranges.ts';
 
 export interface ServiceRanges {
-  /** The addresses of Services. Default `10.96.0.0/16`. */
+  /** The Service CIDR. Default `10.96.0.0/16`. */
   readonly network: string;
-  /** The ports of nodes. Default `30000-32767`. */
+  /** The node port range. Default `30000-32767`. */
   readonly nodePorts: string;
-  /** The addresses of pods; each node gets a /24 of it. Default `10.244.0.0/16`. */
+  /** The cluster CIDR; each node gets a /24 of it. Default `10.244.0.0/16`. */
   readonly podNetwork?: string;
 }
 

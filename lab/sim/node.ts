@@ -25,21 +25,21 @@ export interface SimulatedNodeOptions {
   readonly address?: string;
   readonly capacity?: NodeCapacity;
   readonly labels?: Readonly<Record<string, string>>;
-  /** What images do; an image that is not named runs for ever. */
+  /** Behaviour of images. Containers of unlisted images run until stopped. */
   readonly images?: Readonly<Record<string, SimulatedImage>>;
   readonly latencyMs?: Partial<Record<RuntimeCall, number>>;
   readonly fault?: (call: RuntimeCall, subject: string) => SimulatedFault | undefined;
   readonly note?: Note;
-  /** What a former agent of this node left behind: handed in, its containers are adopted. */
+  /** The machine of a previous agent of this node, whose containers the new agent adopts. */
   readonly machine?: SimulatedMachine;
 }
 
-/** What outlives an agent: its containers and its disk. */
+/** The state that survives an agent restart: containers and disk. */
 export interface SimulatedMachine {
   readonly runtime: SimulatedRuntime;
   readonly files: MemoryFiles;
   readonly volumes: MemoryVolumes;
-  /** Its own network, as far as names go: the node's name server listens there. */
+  /** The simulated network on which the node's DNS server listens. */
   readonly names: MemoryNameSockets;
 }
 
@@ -48,7 +48,7 @@ export interface SimulatedNode {
   readonly machine: SimulatedMachine;
 }
 
-/** Starts a node without a machine. It is ready when {@link Agent.ready} resolves. */
+/** Starts a simulated node. It is ready when {@link Agent.ready} resolves. */
 export async function startSimulatedNode(options: SimulatedNodeOptions): Promise<SimulatedNode> {
   const { world, cluster, node, shards, note, labels } = options;
   const machine = options.machine ?? machineOf(options);

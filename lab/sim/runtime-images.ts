@@ -73,9 +73,9 @@ export interface SimulatedImage {
   readonly sizeBytes?: number;
   /** Default 0. */
   readonly pullMs?: number;
-  /** Pulling fails in this way; a function is asked each time. */
+  /** The error with which pulls fail; a function is called for each pull. */
   readonly pullError?: RuntimeErrorKind | (() => RuntimeErrorKind | undefined);
-  /** Only whoever knows this password may pull it. */
+  /** The password required to pull the image. */
   readonly password?: string;
   /** One behaviour, or one chosen by how the container is configured. */
   readonly run?: SimulatedRun | ((config: ContainerConfig) => SimulatedRun);

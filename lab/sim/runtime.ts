@@ -32,7 +32,7 @@ import { SimulatedState, statusOf } from './runtime-state.ts';
 import { statsOf } from './runtime-stats.ts';
 import { attachTo, connectTo, execIn } from './runtime-streams.ts';
 
-/** What a fault hook may ask for. `lostAnswer`: the work is done, and the caller hears `unavailable`. */
+/** A fault that a hook can inject. `lostAnswer`: the call takes effect, but the caller gets `unavailable`. */
 export type SimulatedFault = TroupeError | { readonly delayMs?: number; readonly lostAnswer?: boolean };
 
 export type RuntimeCall = Exclude<keyof Runtime, 'events' | 'close'>;

@@ -18,14 +18,14 @@ export interface MemoryNetworkOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly faults?: NetworkFaults;
-  /** Told when a receiver throws. Without it the error is thrown where nothing catches it. */
+  /** Logs errors thrown by message handlers. Without it, they become uncaught exceptions. */
   readonly trace?: Trace;
   readonly maxPayloadBytes?: number;
-  /** A write whose reply does not come is UNSURE after so long; a read fails with TIMEOUT. Default 2000. */
+  /** After this long without a reply, a write fails with UNSURE and a read with TIMEOUT. Default 2000. */
   readonly writeTimeoutMs?: number;
   /**
-   * After so many deliveries in a row the rest waits for a turn of the clock, so that a busy cluster inside a
-   * program leaves it room. Default: never, since a clock of a spec may stand still.
+   * Yields to the clock after this many consecutive deliveries, so that a busy cluster does not starve the
+   * embedding program. Default: never, because a test clock may not advance.
    */
   readonly deliveriesPerTurn?: number;
 }
@@ -55,7 +55,7 @@ export class MemoryNetwork {
   /** May be replaced at any time; then call {@link refresh}. */
   faults: NetworkFaults;
   readonly interests = new SubjectTree<Interest>();
-  /** Reply subjects of requests under way. */
+  /** Reply subjects of requests in flight. */
   readonly inboxes = new Map<string, Interest>();
   readonly buckets = new Map<string, BucketState>();
   readonly #groups: Random;
@@ -78,22 +78,22 @@ export class MemoryNetwork {
     this.#groups = options.random.fork('groups');
   }
 
-  /** A bus as the process `client` has it. */
+  /** Returns a bus for the process named `client`. */
   bus(client: string): Bus {
     return new MemoryBus(this, this.#admit(client));
   }
 
-  /** A store as the process `client` has it. */
+  /** Returns a store for the process named `client`. */
   store(client: string): Store {
     return new MemoryStore(this, this.#admit(client));
   }
 
-  /** Messages handed to receivers so far. */
+  /** Number of messages delivered so far. */
   get delivered(): number {
     return this.#delivered;
   }
 
-  /** Resolves when what was taken for somebody has been handed over. */
+  /** Resolves when the queued messages have been delivered. */
   passed(to: Interest): Promise<void> {
     if (to.onTheWay === 0) return Promise.resolve();
     return new Promise((resolve) => {
@@ -101,14 +101,14 @@ export class MemoryNetwork {
     });
   }
 
-  /** Looks again who is connected, and tells those for whom it changed. */
+  /** Re-evaluates connectivity and notifies clients whose status changed. */
   refresh(): void {
     for (const client of this.#clients) this.isConnected(client);
   }
 
   /**
-   * The process is gone from one instant to the next: none of its promises settle any more and nothing reaches it.
-   * Ask for a new bus and store of the same name to start it again.
+   * Simulates a process crash: its promises never settle and it receives nothing. To restart it, create a new
+   * bus and store with the same name.
    */
   crash(name: string): void {
     for (const client of this.#clients) {
@@ -120,7 +120,7 @@ export class MemoryNetwork {
     }
   }
 
-  /** The server starts anew: connections drop and come back, and what was kept in memory only is gone. */
+  /** Simulates a server restart: clients reconnect and in-memory buckets are lost. */
   restart(): void {
     for (const client of this.#clients) this.#announce(client, false);
     dropVolatile(this.buckets);
@@ -128,8 +128,8 @@ export class MemoryNetwork {
   }
 
   /**
-   * Returns the way back to what is kept in memory now: servers that were not told of newer things may choose one of
-   * themselves to lead while those that were are away.
+   * Returns a function that rolls in-memory buckets back to their current state. This simulates stale replicas
+   * electing a leader while the up-to-date ones are offline.
    */
   markVolatile(): () => void {
     const volatile = [...this.buckets.values()].filter(({ settings }) => settings.storage === 'memory');
@@ -139,7 +139,7 @@ export class MemoryNetwork {
     };
   }
 
-  /** Ends a client in good order. */
+  /** Disconnects a client gracefully. */
   dismiss(client: Client): void {
     this.#clients.delete(client);
     client.listeners.clear();
@@ -153,7 +153,7 @@ export class MemoryNetwork {
     return connected;
   }
 
-  /** Sends to all who are interested; says how many there were. */
+  /** Sends to all matching subscribers and returns their number. */
   send(from: Client, subject: string, data: Uint8Array, headers: Headers, reply: string | undefined): number {
     const inbox = this.inboxes.get(subject);
     const found = subject.startsWith('_INBOX.')

@@ -17,8 +17,9 @@ export interface NatsWorld {
 }
 
 /**
- * Connects, once; later losses are repaired without end. Errors: `UNAVAILABLE` when no server can be reached,
- * `UNAUTHORIZED` for wrong credentials, `SETUP` for a server that is too old.
+ * Connects to NATS. The first attempt is not retried; after it, the client reconnects indefinitely. Errors:
+ * `UNAVAILABLE` if no server is reachable, `UNAUTHORIZED` for wrong credentials, `SETUP` if the server is too
+ * old.
  *
  * @example
  * const { bus, store, close } = await connectNats({

@@ -22,22 +22,22 @@ export interface NatsOptions {
   readonly user?: string;
   readonly pass?: string;
   readonly token?: string;
-  /** Path of a `.creds` file. Read anew at each connection, so that what is renewed there is used. */
+  /** Path of a `.creds` file. Re-read at each connection, to pick up renewed credentials. */
   readonly creds?: string;
-  /** Certificate of the authority that signed the servers' certificates, as PEM: with it, TLS or nothing. */
+  /** The CA certificate of the servers, as PEM. If set, TLS is required. */
   readonly ca?: string;
   readonly tls?: TlsOptions;
-  /** Where answers come to. Default: what the credentials allow, else `_INBOX`. */
+  /** Prefix of reply subjects. Default: the one that the credentials allow, else `_INBOX`. */
   readonly inboxPrefix?: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly trace: Trace;
   readonly connectTimeoutMs?: number;
-  /** A write whose acknowledgement does not come is UNSURE after so long; a read fails. Default 2000. */
+  /** After this long without an acknowledgement, a write is UNSURE and a read fails. Default 2000. */
   readonly writeTimeoutMs?: number;
-  /** A user of the servers' own account, by whom each server is asked what it is, and a lost leader is replaced. */
+  /** A system account user, used to query server settings and to trigger leader elections. */
   readonly system?: Login;
-  /** Whether a server that does not tell syncs each write to disk; known only to who wrote its configuration. */
+  /** Whether the servers sync each write to disk, for servers that do not report it. */
   readonly syncAlways?: boolean;
 }
 

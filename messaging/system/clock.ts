@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../ports.ts';
 const LONGEST_MS = 2_000_000_000;
 
 export interface SystemClockOptions {
-  /** True: armed timers do not keep the process alive. For clusters embedded in somebody else's program. */
+  /** If true, pending timers do not keep the process alive. Useful for embedded clusters. */
   readonly background?: boolean;
 }
 

@@ -32,20 +32,20 @@ export interface AgentOptions {
   readonly files: Files;
   readonly volumes: Volumes;
   readonly storage: Storage;
-  /** Asks containers over the network, for their probes. */
+  /** Runs network probes against containers. */
   readonly prober: Prober;
-  /** Asks pods on behalf of who speaks to their Service by its subject. Default: no Service is a subject here. */
+  /** Forwards NATS requests for a Service to its pods. Default: this node serves no Service over NATS. */
   readonly requests?: PodRequests;
-  /** Where images lie; without it unused images are never removed. */
+  /** The image filesystem. Without it, unused images are never removed. */
   readonly disk?: DiskUsage;
-  /** How full that may get. Default: kubelet's 85 and 80 percent. */
+  /** Disk usage thresholds for image garbage collection. Default: kubelet's 85 and 80 percent. */
   readonly imageThresholds?: ImageThresholds;
   readonly capacity: NodeCapacity;
-  /** What is left of the machine. Default: there is always enough. */
+  /** Measures the machine's available resources. Default: the node is never under pressure. */
   readonly levels?: MachineLevels;
-  /** When that is too little. Default: kubelet's evictionHard. */
+  /** Hard eviction thresholds. Default: kubelet's evictionHard. */
   readonly evictionHard?: readonly Threshold[];
-  /** What of the machine is for others than pods. Default: nothing. */
+  /** Resources reserved for processes other than pods. Default: none. */
   readonly reserved?: Reserved;
   /** The InternalIP is the pods' host address. */
   readonly addresses: readonly NodeAddress[];
@@ -53,33 +53,33 @@ export interface AgentOptions {
   readonly shards: number;
   readonly labels?: Readonly<Record<string, string>>;
   readonly info?: Partial<NodeInfo>;
-  /** Tells this machine from another that is given the same node name. */
+  /** Distinguishes this machine from another with the same node name. */
   readonly identity?: MachineIdentity;
   readonly limits?: Partial<AgentLimits>;
-  /** Ranges that this machine has routes for, of no use to pods. */
+  /** CIDRs that this machine already routes, which the pod CIDR must avoid. */
   readonly avoidCidrs?: readonly string[];
   /** Prepares the pod network; awaited before pods are accepted, called again at each start. */
   readonly onPodCIDR?: (cidr: string) => Promise<void> | void;
-  /** The machine's routes to the pods of other nodes. Default: none are kept. */
+  /** Manages routes to the pods of other nodes. Default: no routes are managed. */
   readonly routes?: PodRoutes;
-  /** Where load balancers ask about pods of Services. Default: nowhere. */
+  /** Serves load balancer health checks. Default: disabled. */
   readonly health?: HealthDoors;
-  /** Leads the packets of Services. Default: nobody does. */
+  /** The Service proxy backend. Default: Services are not proxied. */
   readonly packets?: PacketRules;
-  /** Knows which connections a pod has not taken yet. Default: none is waited for when a pod ends. */
+  /** Tracks connections that a pod has not accepted yet. Default: termination does not wait for them. */
   readonly arrivals?: Arrivals;
-  /** Answers for the addresses of load balancers. Default: nobody does. */
+  /** Announces load balancer IPs. Default: disabled. */
   readonly addressesHeld?: HeldAddresses;
-  /** Takes Kubernetes Events about pods. */
+  /** Receives Kubernetes Events about pods. */
   readonly note?: Note;
   /** Parent of the pods' control groups. Default `/troupe`. */
   readonly cgroupRoot?: string;
-  /** Bounds pods as a whole, and removes what the runtime leaves behind. Default: bounds are only remembered. */
+  /** Enforces pod-level limits and removes leftover cgroups. Default: limits are recorded but not enforced. */
   readonly cgroups?: Cgroups;
-  /** What the machine uses as a whole; absent: what its containers use together. */
+  /** Measures the usage of the whole machine. Default: the sum of its containers. */
   readonly machineUse?: () => Promise<MachineUse | undefined>;
-  /** Where the agent serves names to pods; absent: pods resolve names as the machine does. */
+  /** Serves cluster DNS to pods. If absent, pods use the machine's resolver. */
   readonly names?: NameSockets;
-  /** What pods resolve names with. Default: nothing but the agent itself. */
+  /** DNS resolver settings for pods. Default: only the agent's DNS server. */
   readonly resolver?: Partial<Resolver>;
 }

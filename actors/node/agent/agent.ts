@@ -44,16 +44,16 @@ export interface AgentPod {
 
 export interface Agent {
   readonly node: string;
-  /** Resolves when the node is registered and takes pods; rejects when the agent is stopped before. */
+  /** Resolves when the node is registered and accepts pods; rejects if the agent is stopped first. */
   readonly ready: Promise<void>;
   pods(): AgentPod[];
-  /** With `leavePods` containers go on, for the agent that comes next; otherwise all are ended with their grace. */
+  /** Terminates all pods gracefully. With `leavePods`, containers keep running for the next agent to adopt. */
   stop(options: { leavePods: boolean }): Promise<void>;
 }
 
 /**
- * Starts the agent of one node. It adopts what runs and registers the node in its own time, however long NATS or the
- * runtime are away: wait for {@link Agent.ready}.
+ * Starts the agent of one node. It adopts running containers and registers the node in the background, retrying
+ * while NATS or the runtime is unavailable. Await {@link Agent.ready} before using the node.
  *
  * @example
  * ```ts
