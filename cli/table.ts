@@ -164,6 +164,11 @@ export const COMMANDS: readonly CommandRow[] = [
     load: () => import('./commands/demo.ts'),
   },
   {
+    name: 'systemd-unit',
+    about: 'Print a systemd unit that runs the cluster of this machine',
+    load: () => import('./commands/systemd-unit.ts'),
+  },
+  {
     name: 'doctor',
     about: 'Tell what is missing or unsafe on this machine and its NATS, with the cure',
     load: () => import('./commands/doctor.ts'),

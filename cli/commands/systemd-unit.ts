@@ -1,0 +1,95 @@
+// `troupe systemd-unit`: prints a service unit for a state directory. The unit is generated because it needs the
+// absolute paths of Node.js and of this package, which differ between installations.
+import type { Command } from 'commander';
+import { systemPath } from '../../actors/node/agent/runtime/processes.ts';
+import type { Clock } from '../../messaging/ports.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { CommandDefinition } from '../command.ts';
+import { DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
+import { type Place, type Plan, placeOf, readPlan } from '../up/place.ts';
+import {
+  endProcesses,
+  programPath,
+  roleArguments,
+  roleProcesses,
+  SUPERVISE,
+  serverProcesses,
+} from '../up/roles.ts';
+
+const STOP_MS = 10_000;
+
+export const command: CommandDefinition<{ readonly directory?: string; readonly stop?: boolean }> = {
+  declare: (on: Command) =>
+    on
+      .option('--directory <path>', 'the state directory (default: /var/lib/troupe/<cluster>)')
+      .addOption(on.createOption('--stop').hideHelp()),
+  run: async ({ io, globals, clock }, _args, flags) => {
+    const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
+    const place = placeOf(flags.directory ?? stateDirectory(cluster, io.env));
+    if (flags.stop) {
+      await stopProcesses(place, clock);
+      return 0;
+    }
+    const plan = readPlan(place);
+    if (!plan) {
+      throw new TroupeError(
+        'SETUP',
+        `${place.directory} holds no cluster: run "troupe up --detach" or join one first`,
+      );
+    }
+    io.stdout.write(unitText(place.directory, plan, io.env.NATS_SERVER));
+    return 0;
+  },
+};
+
+/** The unit's stop step: terminates Troupe's processes in order, and leaves containerd, pods and files alone. */
+async function stopProcesses(place: Place, clock: Clock): Promise<void> {
+  const options = { clock, withinMs: STOP_MS };
+  for (const roles of [['up'], ['host', 'node']]) {
+    const found = roleProcesses(place.directory).filter(({ role }) => roles.includes(role));
+    await endProcesses(
+      found.map(({ pid }) => pid),
+      options,
+    );
+  }
+  await endProcesses(serverProcesses(place.nats), options);
+}
+
+function unitText(directory: string, { cluster, criSocket }: Plan, natsServer: string | undefined): string {
+  const stop = commandLine([programPath(), 'systemd-unit', '--stop', '--directory', directory]);
+  const environment = [`PATH=${systemPath()}`, ...(natsServer ? [`NATS_SERVER=${natsServer}`] : [])];
+  return `[Unit]
+Description=Troupe cluster ${quoted(cluster)}
+Wants=network-online.target
+After=network-online.target${criSocket === undefined ? '' : ' containerd.service'}
+RequiresMountsFor=${quoted(directory)}
+
+[Service]
+Type=exec
+Environment=${environment.map(quoted).join(' ')}
+# Takes over from processes that were started by hand.
+ExecStartPre=${stop}
+ExecStart=${commandLine(roleArguments('up', directory, [SUPERVISE]))}
+ExecStopPost=${stop}
+# containerd and its shims must outlive the service, or containers would terminate with it.
+KillMode=process
+Delegate=yes
+Restart=on-failure
+RestartSec=5
+TasksMax=infinity
+LimitNOFILE=524288
+
+[Install]
+WantedBy=multi-user.target
+`;
+}
+
+/** systemd expands variables in the arguments, but not in the path of the program. */
+function commandLine(args: readonly string[]): string {
+  return [process.execPath, ...args.map((arg) => arg.replaceAll('$', () => '$$'))].map(quoted).join(' ');
+}
+
+/** systemd reads JSON's escapes; `%` would begin a specifier. */
+function quoted(text: string): string {
+  return JSON.stringify(text).replaceAll('%', '%%');
+}
