@@ -83,7 +83,8 @@ export class MemoryVolumes implements Volumes {
     this.tree.put(`${root}/${DATA}`, { kind: 'link', target: next });
     const names = topNames(payload.keys());
     for (const name of this.tree.names(root)) {
-      if (!name.startsWith('..') && !names.includes(name)) this.tree.remove(`${root}/${name}`);
+      const isLink = this.tree.raw(`${root}/${name}`)?.kind === 'link';
+      if (isLink && !name.startsWith('..') && !names.includes(name)) this.tree.remove(`${root}/${name}`);
     }
     for (const name of names) this.tree.put(`${root}/${name}`, { kind: 'link', target: `${DATA}/${name}` });
     if (before?.kind === 'link') this.tree.remove(`${root}/${before.target}`);

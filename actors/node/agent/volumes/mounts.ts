@@ -1,10 +1,12 @@
 // What a container gets mounted of its pod's volumes, in the order of its spec. Decides paths, modes and propagation;
 // parts of volumes it has pinned by the port. What cannot be mounted is a ConfigProblem of the container.
+import { posix } from 'node:path';
 import type { Container, VolumeMount } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
 import { expandVariables } from '../container/environment.ts';
 import { ConfigProblem } from '../container/security.ts';
+import { containersOf } from '../pod/containers.ts';
 import type { Device, Mount } from '../runtime/port.ts';
 import { useOf } from '../storage/claims.ts';
 import { partsOf } from './paths.ts';
@@ -37,6 +39,18 @@ export async function volumeMounts(volumes: Volumes, mounted: MountedFor): Promi
     });
   }
   return mounts;
+}
+
+/** Paths inside the volume at which the pod's containers mount other volumes. */
+export function nestedMountPoints({ spec }: Pod, { name }: Volume): string[] {
+  return containersOf(spec).flatMap(({ volumeMounts: mounts = [] }) =>
+    mounts
+      .filter((outer) => outer.name === name && !outer.subPath && !outer.subPathExpr)
+      .flatMap((outer) =>
+        mounts.map((inner) => posix.relative(absolutePath(outer.mountPath), absolutePath(inner.mountPath))),
+      )
+      .filter((path) => path !== '' && !path.startsWith('..')),
+  );
 }
 
 /** Devices that a container gets as they are. */

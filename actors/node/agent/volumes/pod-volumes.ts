@@ -15,7 +15,7 @@ import { boundVolume, checkMode, claimPath, machineVolumeOf, ownVolumeOf, useOf 
 import { FollowedObjects } from './followed.ts';
 import { hostsText } from './hosts.ts';
 import { memorySizeBytes } from './memory-size.ts';
-import { volumeMounts } from './mounts.ts';
+import { nestedMountPoints, volumeMounts } from './mounts.ts';
 import { payloadOf } from './payload.ts';
 import { VolumeProblem } from './port.ts';
 import { type VolumeUsage, watchSizes } from './size-watch.ts';
@@ -244,7 +244,12 @@ export class PodVolumes {
     const object = await this.objects.read(referencesOf(this.pod, volume));
     const payload = payloadOf(volume, { pod: this.pod, place: placeOf(node, this.pod, []), object });
     if (this.isOver) return;
-    await node.volumes.publish(folderOf(this.uid, volume), payload, this.pod.spec?.securityContext?.fsGroup);
+    await node.volumes.publish(
+      folderOf(this.uid, volume),
+      payload,
+      this.pod.spec?.securityContext?.fsGroup,
+      nestedMountPoints(this.pod, volume),
+    );
   }
 
   private heard(): void {

@@ -53,8 +53,9 @@ export interface Volumes {
   /**
    * Makes the directory hold these files and no others, all at once: a reader sees the old tree or the new one, also
    * after a crash in between. Users see links into `..data`, which points at the newest tree. True when it changed.
+   * Mount points are never removed. `mountPoints` lists those that containers will use, relative to the directory.
    */
-  publish(path: string, payload: Payload, group?: number): Promise<boolean>;
+  publish(path: string, payload: Payload, group?: number, mountPoints?: readonly string[]): Promise<boolean>;
   /**
    * Pins what is at `subPath` of the directory `source`, a path of the machine, and returns the path at which the
    * runtime finds it. What is missing is made as a directory like its parent. Links are followed as long as they stay

@@ -15,7 +15,7 @@ import {
   symlink,
   writeFile,
 } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { directoryMode, fileMode } from './ownership.ts';
 import { checkPayloadPath, topNames } from './paths.ts';
 import type { Payload } from './port.ts';
@@ -25,7 +25,12 @@ const NEXT_DATA = '..data_tmp';
 const DIRECTORY_MODE = 0o755;
 
 /** True when something changed. The directory must exist. */
-export async function publishTree(root: string, payload: Payload, group?: number): Promise<boolean> {
+export async function publishTree(
+  root: string,
+  payload: Payload,
+  group?: number,
+  mountPoints: readonly string[] = [],
+): Promise<boolean> {
   for (const path of payload.keys()) checkPayloadPath(path);
   const current = await readlink(join(root, DATA)).catch(() => undefined);
   const isNew = current === undefined || !(await holds(join(root, current), payload, group));
@@ -35,7 +40,7 @@ export async function publishTree(root: string, payload: Payload, group?: number
     await symlink(tree, join(root, NEXT_DATA));
     await rename(join(root, NEXT_DATA), join(root, DATA));
   }
-  const isRelinked = await link(root, topNames(payload.keys()));
+  const isRelinked = await link({ root, group, mountPoints }, '', [...payload.keys()]);
   await sweep(root);
   return isNew || isRelinked;
 }
@@ -82,14 +87,49 @@ async function filesBelow(folder: string): Promise<string[]> {
   return entries.filter((entry) => !entry.isDirectory()).map((entry) => join(entry.parentPath, entry.name));
 }
 
-/** Makes the links that users see, and takes away those of names that are gone. True when one changed. */
-async function link(root: string, names: readonly string[]): Promise<boolean> {
-  const before = (await readdir(root)).filter((name) => !name.startsWith('..'));
-  const added = names.filter((name) => !before.includes(name));
-  const gone = before.filter((name) => !names.includes(name));
-  for (const name of added) await symlink(join(DATA, name), join(root, name));
-  for (const name of gone) await rm(join(root, name), { force: true, recursive: true });
-  return added.length + gone.length > 0;
+interface Layout {
+  readonly root: string;
+  readonly group: number | undefined;
+  readonly mountPoints: readonly string[];
+}
+
+/**
+ * Reconciles the visible links in `folder` with `paths`, which are relative to it. True if a link changed.
+ *
+ * Only links are removed. Any other entry is a mount point or the parent of one, and removing it would detach the mount
+ * from running containers. For the same reason, a payload directory that contains a mount point is a real directory of
+ * links: a link would put the mount point inside the tree that the next update replaces.
+ */
+async function link(layout: Layout, folder: string, paths: readonly string[]): Promise<boolean> {
+  const { root, group, mountPoints } = layout;
+  const directory = join(root, folder);
+  const listed = await readdir(directory, { withFileTypes: true });
+  const entries = new Map(listed.map((entry) => [entry.name, entry]));
+  const wanted = new Set(topNames(paths));
+  let isChanged = false;
+  for (const name of new Set([...wanted, ...entries.keys()])) {
+    const path = join(folder, name);
+    if (path.startsWith('..')) continue;
+    const [entry, absolute] = [entries.get(name), join(root, path)];
+    const children = () =>
+      paths.filter((one) => one.startsWith(`${name}/`)).map((one) => one.slice(name.length + 1));
+    const needsDirectory =
+      !entry && mountPoints.some((point) => `${point}/`.startsWith(`${path}/`)) && children().length > 0;
+    if (needsDirectory) {
+      await mkdir(absolute);
+      await own(absolute, directoryMode(DIRECTORY_MODE, group), group);
+    }
+    if (needsDirectory || entry?.isDirectory()) {
+      isChanged = (await link(layout, path, children())) || isChanged;
+    } else if (!entry) {
+      await symlink(relative(directory, join(root, DATA, path)), absolute);
+      isChanged = true;
+    } else if (entry.isSymbolicLink() && !wanted.has(name)) {
+      await rm(absolute, { force: true });
+      isChanged = true;
+    }
+  }
+  return isChanged;
 }
 
 /** Removes trees that nothing points at. */

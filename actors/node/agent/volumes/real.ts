@@ -121,8 +121,8 @@ class RealVolumes implements Volumes {
     }
   }
 
-  publish(path: string, payload: Payload, group?: number): Promise<boolean> {
-    return publishTree(this.absolute(path), payload, group);
+  publish(path: string, payload: Payload, group?: number, mountPoints?: readonly string[]): Promise<boolean> {
+    return publishTree(this.absolute(path), payload, group, mountPoints);
   }
 
   async bind(source: string, subPath: string, target: string): Promise<string> {
