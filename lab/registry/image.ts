@@ -116,7 +116,7 @@ export async function writeOciArchive(image: Image, reference: string, file: str
     ],
   };
   const blobs = [image.layer, image.config, image.manifest];
-  const archive = tarOfFiles([
+  const archive = await tarOfFiles([
     { name: 'oci-layout', body: Buffer.from('{"imageLayoutVersion":"1.0.0"}') },
     { name: 'index.json', body: Buffer.from(JSON.stringify(index)) },
     ...blobs.map((body) => ({ name: `blobs/sha256/${digestOf(body).slice('sha256:'.length)}`, body })),
