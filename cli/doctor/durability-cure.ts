@@ -6,7 +6,7 @@ export function durabilityCure(text: string): string {
   if (/increase the streams' replicas|fewer replicas/.test(text))
     return 'nats stream edit KV_troupe_<cluster> --replicas 3';
   if (text.includes('No system user')) {
-    const own = 'with NATS servers of your own, name one in TROUPE_SYSTEM_USER at troupe up';
+    const own = 'on your own NATS servers this delay is normal, and TROUPE_SYSTEM_USER only adds monitoring';
     return `upgrade the hosts that have the keys, and each other host gets one within the hour; ${own}`;
   }
   if (text.includes('system user'))

@@ -1,12 +1,8 @@
-// Another leader sooner. Servers that have lost the one that leads a stream wait for 4 to 9 s, compiled into them,
-// until one stands for election. They need not: by Raft's rules anybody may stand at any time, and who is asked for
-// his vote by somebody who knows less than he does stands himself at once. So when an answer of a stream is late its
-// servers are asked whether most of them are there and none leads, and if so are sent such a request, as if from one of
-// them. Within a second one of them leads. A server that is without the others then is left for one that is not.
+// Shortens JetStream failover (decision 5). When a stream responds late, this queries its Raft group. If a quorum is
+// reachable but has no leader, it sends a vote request that starts an election before the servers' own timeout. It
+// also moves the connection away from a server that has lost its quorum. Both need a system account credential.
 //
-// It takes a credential of the servers' own account, and nats-server 2.11. A leader that lives after all steps down
-// and is followed as quickly; whoever is elected has everything that was acknowledged, as after any election. Servers
-// that are merely slow must not spend their time on elections: there are few calls in a row.
+// The vote request is private to nats-server, so it goes only to servers that Troupe configured, in tested versions.
 import { decode } from '../envelope.ts';
 import type { Timer } from '../ports.ts';
 import { silentTrace } from '../system/trace.ts';
@@ -22,6 +18,7 @@ import {
   isQuorum,
   isStuck,
   type Member,
+  mayRequestVotes,
   membersIn,
 } from './raft-group.ts';
 import { isUnled } from './refusals.ts';
@@ -133,7 +130,7 @@ export class Elections {
     let dueAt = 0;
     for (let heard = 0; this.#link.status !== 'closed'; ) {
       const { members, call } = await this.#view(stream);
-      if (!isLeaderless(members)) return;
+      if (!isLeaderless(members) || !mayRequestVotes(members)) return;
       const now = clock.monotonic();
       if (isHeard(members)) {
         heard += 1;

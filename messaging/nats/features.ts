@@ -14,8 +14,19 @@ export interface Features {
   readonly atomicBatch: boolean;
   /** `sync_interval: always` can be configured. */
   readonly syncAlways: boolean;
-  /** Whoever knows more than a candidate stands for election himself. */
+  /** Raft groups can be monitored for a lost leader. */
   readonly elections: boolean;
+}
+
+/** The server tag in cluster configurations that Troupe generates. */
+export const MANAGED_SERVER_TAG = 'troupe-managed';
+
+/** Release lines on which the failover specs have passed with the private Raft vote request (decision 5). */
+const VOTE_REQUEST_VERSIONS = /^2\.15\.\d+$/;
+
+/** True if Troupe may send the private Raft vote request to a server with this version and these tags. */
+export function allowsVoteRequest(version = '', tags: readonly string[] = []): boolean {
+  return tags.includes(MANAGED_SERVER_TAG) && VOTE_REQUEST_VERSIONS.test(version);
 }
 
 export const OLDEST_SERVER = '2.9.0';

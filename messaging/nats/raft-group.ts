@@ -1,4 +1,5 @@
 // What the servers say of a group of theirs that keeps a stream, and the request that has them elect its leader. Pure.
+import { allowsVoteRequest } from './features.ts';
 
 /** A leader sends what is written at once, and else something every second. */
 const HEARD_MS = 400;
@@ -17,12 +18,23 @@ export interface Member {
   /** Term and place of the last entry that it has; both 0 when it has none. */
   readonly pterm: number;
   readonly pindex: number;
+  /** The server that sent this report. */
+  readonly server?: { readonly ver?: string; readonly tags?: readonly string[] };
 }
 
 /** Of one group was asked. */
 export function membersIn(answer: unknown): Member[] {
-  const { data } = (answer ?? {}) as { data?: Record<string, Record<string, Member>> };
-  return Object.values(data ?? {}).flatMap((groups) => Object.values(groups));
+  const { data, server } = (answer ?? {}) as Pick<Member, 'server'> & {
+    data?: Record<string, Record<string, Member>>;
+  };
+  return Object.values(data ?? {}).flatMap((groups) =>
+    Object.values(groups).map((member) => ({ ...member, server })),
+  );
+}
+
+/** The request reaches the whole group, so every member that reported must allow it. */
+export function mayRequestVotes(members: readonly Member[]): boolean {
+  return members.every(({ server }) => allowsVoteRequest(server?.ver, server?.tags));
 }
 
 /** Whether they could elect a leader. Too few tell nothing, neither that there is one nor that there is none. */

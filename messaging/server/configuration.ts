@@ -1,10 +1,12 @@
 // The files of a private nats-server: one directory only its owner may enter, holding the configuration with its
 // random password or its trust, the store, the log, and what a later start needs to find the same server again.
+
 import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 import { OWN_MAX_PAYLOAD_BYTES } from '../checks.ts';
+import { MANAGED_SERVER_TAG } from '../nats/features.ts';
 import type { TrustTexts } from '../nats/trust.ts';
 import { type Permissions, SYSTEM_PERMISSIONS } from '../permissions.ts';
 
@@ -195,6 +197,7 @@ ${tls ? `  ${tlsText(tls, ', verify: true')}\n` : ''}  routes: [
 ${urls.join('\n')}
   ]
 }
+server_tags: [${quote(MANAGED_SERVER_TAG)}]
 ${PULSE}`;
 }
 

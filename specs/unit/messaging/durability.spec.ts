@@ -81,7 +81,7 @@ test('what to do about a missing system user is told beside it', () => {
   ).warnings.slice(-1);
   expect(durabilityCure(warning!)).toBe(
     'upgrade the hosts that have the keys, and each other host gets one within the hour; ' +
-      'with NATS servers of your own, name one in TROUPE_SYSTEM_USER at troupe up',
+      'on your own NATS servers this delay is normal, and TROUPE_SYSTEM_USER only adds monitoring',
   );
 });
 

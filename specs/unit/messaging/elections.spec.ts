@@ -1,4 +1,5 @@
 import { callsWith } from '../../../messaging/nats/elections.ts';
+import { mayRequestVotes, membersIn } from '../../../messaging/nats/raft-group.ts';
 
 test('a few calls may follow each other; slow servers get one every 20 s after that', () => {
   const calls: number[] = [];
@@ -13,4 +14,22 @@ test('a few calls may follow each other; slow servers get one every 20 s after t
   expect(
     [0, 1, 2, 3, 4].reduce((spent: number | undefined) => callsWith(spent, 600_000), until),
   ).toBeDefined();
+});
+
+test.each([
+  ['2.15.1', ['zone:a', 'troupe-managed'], true],
+  ['2.15.1', ['zone:a'], false],
+  ['2.15.1', undefined, false],
+  ['2.12.0', ['troupe-managed'], false],
+  ['2.15.2-RC.1', ['troupe-managed'], false],
+  ['2.16.0', ['troupe-managed'], false],
+])('a group with a %s server tagged %j may get vote requests: %s', (ver, tags, expected) => {
+  const servers = [
+    { ver: '2.15.1', tags: ['troupe-managed'] },
+    { ver, tags },
+  ];
+  const members = servers.flatMap((server) =>
+    membersIn({ server, data: { account: { group: { id: 'a' } } } }),
+  );
+  expect(mayRequestVotes(members)).toBe(expected);
 });

@@ -63,7 +63,7 @@ test.each([
 
 test('the answer of a server holds what it is in the group that was asked about', () => {
   const answer = { server: { name: 's1' }, data: { ACCOUNT: { 'S-R3F-x': member('FOLLOWER') } } };
-  expect(membersIn(answer)).toEqual([member('FOLLOWER')]);
+  expect(membersIn(answer)).toEqual([{ ...member('FOLLOWER'), server: answer.server }]);
   expect(membersIn({ data: {} })).toEqual([]);
   expect(membersIn(undefined)).toEqual([]);
 });
