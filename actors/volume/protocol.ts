@@ -94,7 +94,14 @@ export type UnprovisionAnswer = t.TypeOf<typeof UnprovisionAnswer>;
 export const Expand = t.intersection(
   [
     t.type({ name: t.string, provisioner: t.string, source: VolumeSource, sizeBytes: t.number }),
-    t.partial({ secrets }),
+    t.partial({
+      secrets,
+      volumeMode,
+      accessModes: t.array(t.string),
+      mountOptions: t.array(t.string),
+      isAttached: meta(t.boolean, 'A pod on some node uses the volume.'),
+      deferredBytes: meta(t.number, 'Up to this size, only the expansion on the node remains.'),
+    }),
   ],
   'Expand',
 );
@@ -107,6 +114,7 @@ export const ExpandAnswer = t.intersection(
     t.partial({
       capacityBytes: meta(t.number, 'The current capacity; absent or 0: the requested size.'),
       isInUse: meta(t.boolean, 'Not expanded, because the file system cannot be resized online here.'),
+      isNodeExpansionDeferred: meta(t.boolean, 'The node must expand the volume when it next mounts it.'),
     }),
   ],
   'ExpandAnswer',
@@ -160,3 +168,6 @@ export const PROVISIONERS = 'troupe.dev/provisioners';
 
 /** The one that says, as JSON, by which of its labels the volumes of each ask for nodes, as a CSINode does it. */
 export const TOPOLOGY_KEYS = 'troupe.dev/topology-keys';
+
+/** The entry in a Node's `status.allocatable` that holds a CSI driver's `max_volumes_per_node`. */
+export const volumeLimitKey = (driver: string): string => `attachable-volumes-csi-${driver}`;

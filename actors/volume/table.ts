@@ -141,6 +141,11 @@ export class StorageTable {
     return [...(this.users.get(claim)?.values() ?? [])].sort(byTurn);
   }
 
+  /** Keys of the claims that pods refer to. */
+  usedClaims(): Iterable<string> {
+    return this.users.keys();
+  }
+
   claimsOfPod(pod: string): readonly string[] {
     return this.uses.get(pod) ?? [];
   }

@@ -38,9 +38,11 @@ interface Settings {
 const identity: Calls = {
   getPluginInfo: () => ({ name: NAME, vendorVersion: '1' }),
   getPluginCapabilities: () => ({
-    capabilities: ['CONTROLLER_SERVICE', 'VOLUME_ACCESSIBILITY_CONSTRAINTS'].map((type) => ({
-      service: { type },
-    })),
+    capabilities: [
+      { service: { type: 'CONTROLLER_SERVICE' } },
+      { service: { type: 'VOLUME_ACCESSIBILITY_CONSTRAINTS' } },
+      { volumeExpansion: { type: 'ONLINE' } },
+    ],
   }),
   probe: () => ({}),
 };

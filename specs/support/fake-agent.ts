@@ -24,6 +24,8 @@ export interface FakeAgentOptions {
 }
 
 export class FakeAgent {
+  /** Extra entries for the Node's `status.allocatable`. */
+  allocatable: Record<string, string> = {};
   readonly orders: { verb: string; body: any }[] = [];
   readonly running = new Map<string, KubeObject>();
   /** Answers offers with this reason instead of granting. */
@@ -63,7 +65,7 @@ export class FakeAgent {
     answerOf(await bus.request(subjects.fromNode(node).api('apply', id), encode(body), { timeoutMs: 5_000 }));
     const status = {
       capacity: { cpu: '4', memory: '8Gi', pods: '110' },
-      allocatable: { cpu: '4', memory: '8Gi', pods: '110' },
+      allocatable: { cpu: '4', memory: '8Gi', pods: '110', ...this.allocatable },
       conditions: [{ type: 'Ready', status: 'True' }, ...conditions],
     };
     await this.tell(id, { type: 'node.described', status, avoidCidrs });

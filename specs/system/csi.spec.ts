@@ -104,8 +104,8 @@ test('what is written stays, in a volume that grows and goes', async () => {
   });
   const { source } = volume;
   const grown = await storage.expand({ name: 'pvc-1', provisioner: DRIVER, source, sizeBytes: 32 * MIB });
-  expect(grown).toEqual({ done: true, capacityBytes: 32 * MIB });
-  await used(volume, async (path) => {
+  expect(grown).toEqual({ done: true, capacityBytes: 32 * MIB, isNodeExpansionDeferred: true });
+  await used({ ...volume, nodeExpansionBytes: 32 * MIB }, async (path) => {
     expect(await readFile(join(path, 'file'), 'utf8')).toBe('kept');
     expect(await storage.usedBytes(volume, 'claims/a/data')).toBeLessThan(8 * MIB);
     await writeFile(join(path, 'large'), large);

@@ -33,7 +33,7 @@ const STEPS: Readonly<Record<string, readonly string[]>> = {
   ],
   [DRIVER]: [
     ...['CreateVolume', 'write', 'volume.attach', 'write'],
-    ...['ControllerPublishVolume', 'NodeStageVolume', 'NodeExpandVolume', 'NodePublishVolume'],
+    ...['ControllerPublishVolume', 'NodeStageVolume', 'NodePublishVolume'],
     'written',
     ...['NodeUnpublishVolume', 'NodeUnstageVolume', 'ControllerUnpublishVolume'],
     ...['write', 'volume.detach', 'remove', DELETED],

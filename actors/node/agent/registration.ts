@@ -1,5 +1,6 @@
 // Makes the node known: applies its object, waits for the range of pod addresses, tells the Node actor what the
 // machine has and how it is. Works with NATS away for any time: everything is repeated with growing delay.
+
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import type { Clock, Trace } from '../../../messaging/ports.ts';
 import { hasCode } from '../../../schemas/errors.ts';
@@ -7,6 +8,7 @@ import { NO_BALANCING, type Node, type NodeCondition, type NodeStatus } from '..
 import { formatBytes } from '../../../schemas/quantity.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { backOff } from '../../kernel/limits.ts';
+import { volumeLimitKey } from '../../volume/protocol.ts';
 import { Delivery } from './delivery.ts';
 import type { ReportedImages } from './images/report.ts';
 import type { AgentLimits } from './limits.ts';
@@ -195,11 +197,17 @@ export class Registration {
   }
 
   private status(): NodeStatus {
-    const { capacity, allocatable, addresses } = this.options;
+    const { capacity, allocatable, addresses, storage } = this.options;
+    const volumeLimits = Object.fromEntries(
+      Object.entries(storage.volumeLimits ?? {}).map(([driver, limit]) => [
+        volumeLimitKey(driver),
+        String(limit),
+      ]),
+    );
     this.conditions = this.conditionsNow();
     return {
-      capacity: amountsOf(capacity),
-      allocatable: amountsOf(allocatable),
+      capacity: { ...amountsOf(capacity), ...volumeLimits },
+      allocatable: { ...amountsOf(allocatable), ...volumeLimits },
       addresses: addresses.map((address) => ({ ...address })),
       nodeInfo: this.info,
       conditions: this.conditions,

@@ -9,6 +9,7 @@ import { isSelectedBy } from './node-affinity.ts';
 import type { Filter } from './plugin.ts';
 import { type Refusal, wontTake } from './refusals.ts';
 import type { Candidate, Scene } from './scene.ts';
+import { volumeLimits } from './volume-limits.ts';
 import type { Wanted, WantedClaim } from './wanted.ts';
 
 type Check = (node: Candidate) => Refusal | undefined;
@@ -23,6 +24,8 @@ export const volumePlaces: Filter = (pod, scene) => {
   const checks = pod.claims.map((claim) => checkOf(pod, claim, scene));
   const together = findable(pod, scene.storage);
   if (together) checks.push(together);
+  const limits = volumeLimits(pod, scene);
+  if (limits) checks.push(limits);
   return (node) => {
     for (const check of checks) {
       const refusal = check(node);

@@ -10,7 +10,7 @@ import { catchUp } from '../catch-up.ts';
 import { secretsFor } from '../driver-secrets.ts';
 import { askMaker } from '../makers.ts';
 import type { VolumeClaimAnswer } from '../persistent/events.ts';
-import { PROVISIONED_BY } from '../persistent/object.ts';
+import { deferredExpansionBytes, PROVISIONED_BY } from '../persistent/object.ts';
 import { type Expand, ExpandAnswer, type VolumeSource } from '../protocol.ts';
 import { storageTableOf } from '../table.ts';
 import { provision } from './provision.ts';
@@ -49,11 +49,13 @@ const expand: PerformEffect = async ({ volume }: { volume: string }, scope) => {
   const { view } = scope;
   const object = view.get(keyOf(volumeId(volume)))?.record.object;
   if (!object) return { type: 'claim.unexpanded', message: `persistentvolume "${volume}" not found` };
-  const { local, hostPath, nfs, csi, nodeAffinity } = object.spec as VolumeSpec;
+  const { local, hostPath, nfs, csi, nodeAffinity, volumeMode, accessModes, mountOptions } =
+    object.spec as VolumeSpec;
   const provisioner = object.metadata.annotations?.[PROVISIONED_BY] ?? csi?.driver ?? '';
   const table = storageTableOf(view);
   // Where a pod has it, the file system can grow, too.
-  const users = new Set(Object.values(table.volume(volume)?.attachments ?? {}).map(({ node }) => node));
+  const attachedNodes = () => Object.values(table.volume(volume)?.attachments ?? {}).map(({ node }) => node);
+  const users = new Set(attachedNodes());
   const able = (isAllowed?: (node: { name: string }) => boolean) =>
     table.makerFor(provisioner, scope.uid, nodeAffinity?.required, isAllowed);
   const node = able(({ name }) => users.has(name)) ?? able();
@@ -67,10 +69,18 @@ const expand: PerformEffect = async ({ volume }: { volume: string }, scope) => {
   const sizeBytes = bytesOf((scope.object.spec as ClaimSpec).resources?.requests?.storage ?? '0');
   try {
     const secrets = await secretsFor(csi?.controllerExpandSecretRef, scope);
-    const asked: Expand = { name: volume, provisioner, source, sizeBytes, ...secrets };
+    const usage = csi && {
+      volumeMode,
+      accessModes,
+      mountOptions,
+      isAttached: users.size > 0,
+      deferredBytes: deferredExpansionBytes(object),
+    };
+    const asked: Expand = { name: volume, provisioner, source, sizeBytes, ...usage, ...secrets };
     const answer = ExpandAnswer;
     const grown = await askMaker({ maker: node, verb: 'expand', body: asked, answer }, scope);
-    if (!grown.done) return grown.isInUse ? { type: 'claim.expandsLater' } : undefined;
+    const { done, isNodeExpansionDeferred } = grown;
+    if (!done && !isNodeExpansionDeferred) return grown.isInUse ? { type: 'claim.expandsLater' } : undefined;
     const capacityBytes = grown.capacityBytes || sizeBytes;
     if (capacityBytes < sizeBytes) {
       const [size, wanted] = [formatBytes(capacityBytes), formatBytes(sizeBytes)];
@@ -79,7 +89,17 @@ const expand: PerformEffect = async ({ volume }: { volume: string }, scope) => {
         message: `its capacity is ${size}, less than the requested ${wanted}`,
       };
     }
-    await scope.ask(volumeId(volume), { type: 'volume.grown', sizeBytes: capacityBytes });
+    await scope.ask(volumeId(volume), {
+      type: 'volume.grown',
+      sizeBytes: capacityBytes,
+      isNodeExpansionDeferred,
+    });
+    if (!done) return { type: 'claim.expandsLater' };
+    if (isNodeExpansionDeferred) {
+      // A node that mounted the volume in the meantime missed the deferred expansion: the retry goes to that node.
+      await catchUp(scope);
+      if (attachedNodes().some((name) => !users.has(name))) return undefined;
+    }
     return { type: 'claim.expanded', storage: formatBytes(capacityBytes) };
   } catch (error) {
     return { type: 'claim.unexpanded', message: (error as TroupeError).message };

@@ -45,7 +45,13 @@ export const VolumeRemoved = t.type({ type: t.literal('volume.removed') }, 'Volu
 export const VolumeStuck = t.type({ type: t.literal('volume.stuck'), message: t.string }, 'VolumeStuck');
 
 /** It holds more. */
-export const VolumeGrown = t.type({ type: t.literal('volume.grown'), sizeBytes: t.number }, 'VolumeGrown');
+export const VolumeGrown = t.intersection(
+  [
+    t.type({ type: t.literal('volume.grown'), sizeBytes: t.number }),
+    t.partial({ isNodeExpansionDeferred: t.boolean }),
+  ],
+  'VolumeGrown',
+);
 
 /** These Nodes were deleted. Their machines may live, and write, until they give the volume back. */
 export const VolumeNodesDeleted = t.type(

@@ -2,7 +2,6 @@
 // when its claim is gone keeps its data or has it removed. It never touches the world.
 import { assign, enqueueActions, raise, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { formatBytes } from '../../../schemas/quantity.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { Occurrence } from '../../kernel/definition.ts';
 import { isEnding, isProtectedBy, letGo, protectedBy, VOLUME_PROTECTION } from '../finalizers.ts';
@@ -20,7 +19,7 @@ import {
   without,
 } from './attachments.ts';
 import type { VolumeEvent } from './events.ts';
-import { boundTo, PROVISIONED_BY, specOf, withoutClaim } from './object.ts';
+import { boundTo, expandedTo, PROVISIONED_BY, specOf, withoutClaim } from './object.ts';
 
 export interface VolumeContext {
   readonly object: KubeObject;
@@ -130,8 +129,8 @@ export const volumeMachine = setup({
     giveUpLost: assign(({ context }) => givenUp(context, ({ isLost }) => isLost === true)),
     grow: assign({
       object: ({ context: { object }, event }) => {
-        const storage = formatBytes((event as Event<'volume.grown'>).sizeBytes);
-        return { ...object, spec: { ...object.spec, capacity: { ...specOf(object).capacity, storage } } };
+        const { sizeBytes, isNodeExpansionDeferred } = event as Event<'volume.grown'>;
+        return expandedTo(object, sizeBytes, isNodeExpansionDeferred);
       },
     }),
     stumble: assign({ trouble: ({ event }) => (event as Event<'volume.stuck'>).message }),

@@ -1,11 +1,13 @@
 // What the object of a PersistentVolume says of its claim and of who made it, in Kubernetes' annotations. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
+import { formatBytes } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 
 export const BOUND_BY_CONTROLLER = 'pv.kubernetes.io/bound-by-controller';
 export const PROVISIONED_BY = 'pv.kubernetes.io/provisioned-by';
+const NODE_EXPANSION_BYTES = 'troupe.dev/node-expansion-bytes';
 
 export const specOf = ({ spec }: KubeObject): VolumeSpec => (spec ?? {}) as VolumeSpec;
 
@@ -36,4 +38,18 @@ export function isElsewhere(claim: ClaimSpec | undefined, { metadata }: KubeObje
 /** The claim went before it heard that it had the volume: no pod can have used it. */
 export function isUntouched({ spec }: VolumeClaim, { metadata }: KubeObject): boolean {
   return spec?.volumeName !== metadata.name && metadata.annotations?.[BOUND_BY_CONTROLLER] !== undefined;
+}
+
+/** Records the new capacity, and whether nodes must complete the expansion when they mount the volume. */
+export function expandedTo(volume: KubeObject, sizeBytes: number, isDeferred = false): KubeObject {
+  const { [NODE_EXPANSION_BYTES]: _previous, ...others } = volume.metadata.annotations ?? {};
+  const annotations = { ...others, ...(isDeferred && { [NODE_EXPANSION_BYTES]: String(sizeBytes) }) };
+  const capacity = { ...specOf(volume).capacity, storage: formatBytes(sizeBytes) };
+  return { ...volume, metadata: { ...volume.metadata, annotations }, spec: { ...volume.spec, capacity } };
+}
+
+/** The size of an expansion that nodes complete when they mount the volume. */
+export function deferredExpansionBytes({ metadata }: KubeObject): number | undefined {
+  const bytes = Number(metadata.annotations?.[NODE_EXPANSION_BYTES]);
+  return Number.isSafeInteger(bytes) && bytes > 0 ? bytes : undefined;
 }

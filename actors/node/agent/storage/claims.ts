@@ -6,6 +6,7 @@ import type { Volume } from '../../../../schemas/pod/volume.ts';
 import type { ClaimStatus } from '../../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../../schemas/volume/claim-spec.ts';
 import type { VolumeSpec } from '../../../../schemas/volume/persistent-volume.ts';
+import { deferredExpansionBytes } from '../../../volume/persistent/object.ts';
 import { claimNameOf } from '../../../volume/uses.ts';
 import { containersOf } from '../pod/containers.ts';
 import { VolumeProblem } from '../volumes/port.ts';
@@ -49,6 +50,7 @@ export function machineVolumeOf(name: string, object: KubeObject | undefined): M
     isBlock: spec.volumeMode === 'Block',
     mountOptions: spec.mountOptions ?? [],
     accessModes: spec.accessModes ?? [],
+    nodeExpansionBytes: deferredExpansionBytes(object),
   };
 }
 

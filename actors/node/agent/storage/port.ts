@@ -31,6 +31,8 @@ export interface MachineVolume {
   readonly isBlock: boolean;
   readonly mountOptions: readonly string[];
   readonly accessModes: readonly string[];
+  /** The size to pass to NodeExpandVolume when the volume is mounted; absent if no expansion was deferred. */
+  readonly nodeExpansionBytes?: number;
   /** The pod's own, without a PersistentVolume that could be asked for it. */
   readonly isOfPod?: boolean;
 }
@@ -55,6 +57,8 @@ export interface Storage {
   readonly topology: Readonly<Record<string, string>>;
   /** Which of the node's labels say where a provisioner's volumes can be used; one that is not here: everywhere. */
   readonly topologyKeys: Readonly<Record<string, readonly string[]>>;
+  /** `max_volumes_per_node` of each CSI driver that reports one. */
+  readonly volumeLimits?: Readonly<Record<string, number>>;
   /** Calls when one of these has changed, until the returned function is called. */
   follow(changed: () => void): () => void;
   /** Where the Secrets are read that volumes refer to for their drivers; before that there are none. */

@@ -102,6 +102,10 @@ class RealStorage implements Storage {
     return { ...ON_THIS_NODE, ...this.drivers.topologyKeys };
   }
 
+  get volumeLimits(): Storage['volumeLimits'] {
+    return this.drivers.volumeLimits;
+  }
+
   follow(changed: () => void): () => void {
     const follower = () => changed();
     this.followers.add(follower);

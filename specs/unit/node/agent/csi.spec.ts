@@ -19,7 +19,13 @@ import { systemClock } from '../../../../messaging/system/index.ts';
 import { aPod } from '../../../support/fake-host.ts';
 
 const CALLS = {
-  Controller: ['createVolume', 'deleteVolume', 'controllerPublishVolume', 'controllerUnpublishVolume'],
+  Controller: [
+    'createVolume',
+    'deleteVolume',
+    'controllerPublishVolume',
+    'controllerUnpublishVolume',
+    'controllerExpandVolume',
+  ],
   Node: [
     'nodeStageVolume',
     'nodeUnstageVolume',
@@ -37,6 +43,7 @@ let can: CsiDriver['can'];
 let volumes: CsiVolumes;
 /** What the driver was asked, in order. */
 let asked: [string, Message][];
+let nodeExpansionRequired = false;
 let refusal: string | undefined;
 /** What it says that it has made. */
 let created: Message | undefined;
@@ -54,6 +61,7 @@ function recording(names: readonly string[]): Calls {
     if (name === 'controllerUnpublishVolume' && request.nodeId === holder) holder = undefined;
     const isHeld = holder !== undefined && ['controllerPublishVolume', 'deleteVolume'].includes(name);
     if (isHeld) throw new VolumeProblem(`published at ${holder}`);
+    if (name === 'controllerExpandVolume') return { capacityBytes: 128, nodeExpansionRequired };
     return name === 'createVolume' ? { volume: created } : {};
   };
   return Object.fromEntries(names.map((name) => [name, answer(name)]));
@@ -66,7 +74,7 @@ beforeAll(async () => {
   const service = { service: { type: 'CONTROLLER_SERVICE' } };
   const identity = {
     getPluginInfo: () => ({ name: 'd' }),
-    getPluginCapabilities: () => ({ capabilities: [service] }),
+    getPluginCapabilities: () => ({ capabilities: [service, { volumeExpansion: { type: 'OFFLINE' } }] }),
   };
   const controller = {
     ...recording(CALLS.Controller),
@@ -74,7 +82,7 @@ beforeAll(async () => {
   };
   const node = {
     ...recording(CALLS.Node),
-    nodeGetInfo: () => ({ nodeId: 'n1' }),
+    nodeGetInfo: () => ({ nodeId: 'n1', maxVolumesPerNode: 7 }),
     nodeGetCapabilities: () => capable('STAGE_UNSTAGE_VOLUME', 'EXPAND_VOLUME', 'GET_VOLUME_STATS'),
     nodeGetVolumeStats: () => ({
       usage: [
@@ -136,6 +144,7 @@ const volume: MachineVolume = {
       nodeExpandSecretRef: reference('grower'),
     },
   },
+  nodeExpansionBytes: 50,
   isBlock: false,
   mountOptions: [],
   accessModes: ['ReadWriteOnce'],
@@ -178,7 +187,7 @@ test('files grow where the volume is staged, or published if the driver has no s
   };
   await volumes.stage(plain, at);
   await volumes.publish(plain, at, { isReadOnly: false });
-  expect(grown()).toEqual([[at.staged, at.staged, undefined]]);
+  expect(grown()).toEqual([[at.staged, at.staged, 50]]);
   await grow(at);
   expect(grown()).toEqual([[at.staged, at.staged, 100]]);
 
@@ -186,7 +195,7 @@ test('files grow where the volume is staged, or published if the driver has no s
   await volumes.stage(plain, at);
   expect(grown()).toEqual([]);
   await volumes.publish(plain, at, { isReadOnly: false });
-  expect(grown()).toEqual([[at.target, '', undefined]]);
+  expect(grown()).toEqual([[at.target, '', 50]]);
   await volumes.publish(plain, at, { isReadOnly: true });
   expect(grown()).toEqual([]);
   await mkdir(at.target);
@@ -290,5 +299,67 @@ test('a volume that a pod asks of a driver itself is published with what the pod
       'csi.storage.k8s.io/pod.uid': 'uid-web',
       'csi.storage.k8s.io/serviceAccount.name': 'default',
     },
+  });
+});
+
+describe('driver capabilities', () => {
+  const csi = { driver: 'd', volumeHandle: 'v' };
+  const plain = { ...volume, source: { csi }, nodeExpansionBytes: undefined };
+  const expansion = { name: 'pv', provisioner: 'd', source: { csi }, sizeBytes: 100 };
+  beforeEach(() => {
+    can = new Set([...can, 'controller/EXPAND_VOLUME']);
+  });
+
+  test('the volume limit comes from NodeGetInfo', () => {
+    expect(driver.maxVolumes).toBe(7);
+  });
+
+  test('an ordinary mount does not expand the volume', async () => {
+    await volumes.stage(plain, places());
+    await volumes.publish(plain, places(), { isReadOnly: false });
+    expect(told()).toEqual(['controllerPublishVolume', 'nodeStageVolume', 'nodePublishVolume']);
+  });
+
+  test.each([true, false])('a read-only attach requires PUBLISH_READONLY: %s', async (isSupported) => {
+    if (isSupported) can = new Set([...can, 'controller/PUBLISH_READONLY']);
+    const readOnly = { ...plain, source: { csi: { ...csi, readOnly: true } } };
+    await volumes.stage(readOnly, places());
+    await volumes.publish(readOnly, places(), { isReadOnly: false });
+    expect(asked.map(([, request]) => request.readonly)).toEqual([isSupported, undefined, true]);
+  });
+
+  test.each([true, false])('node_expansion_required: %s', async (isRequired) => {
+    nodeExpansionRequired = isRequired;
+    expect(await volumes.expand(expansion, { staged: root })).toEqual({ done: true, capacityBytes: 128 });
+    expect(asked.map(([, request]) => request.capacityRange.requiredBytes)).toEqual(
+      isRequired ? [100, 128] : [100],
+    );
+    const unmounted = await volumes.expand(expansion, { staged: join(root, 'absent') });
+    expect(unmounted.isNodeExpansionDeferred ?? false).toBe(isRequired);
+  });
+
+  test('an offline controller is not called while the volume is attached', async () => {
+    const attached = { ...expansion, isAttached: true };
+    await expect(volumes.expand(attached, { staged: root })).rejects.toThrow('only offline expansion');
+    await volumes.expand({ ...attached, deferredBytes: 128 }, { staged: root });
+    expect(told()).toEqual(['nodeExpandVolume']);
+  });
+
+  test('a block volume is expanded at its device', async () => {
+    const block = { ...plain, isBlock: true, nodeExpansionBytes: 128 };
+    const at = places();
+    await volumes.stage(block, at);
+    await volumes.publish(block, at, { isReadOnly: false });
+    expect(told().slice(2)).toEqual(['nodePublishVolume', 'nodeExpandVolume']);
+    expect(asked[3]![1]).toMatchObject({
+      volumePath: at.target,
+      stagingTargetPath: at.staged,
+      volumeCapability: { accessType: 'block' },
+    });
+  });
+
+  test('expansion fails if the driver does not support it', async () => {
+    can = new Set();
+    await expect(volumes.expand(expansion, places())).rejects.toThrow('does not support volume expansion');
   });
 });

@@ -43,6 +43,8 @@ export interface CsiDriver {
   readonly nodeId: string | undefined;
   /** Where its volumes of this node can be reached from; undefined: from everywhere. */
   readonly topology: Wire | undefined;
+  /** The most volumes that this node can have from the driver; 0 means no limit. */
+  readonly maxVolumes: number;
   /** Names of CSI's capabilities, such as `STAGE_UNSTAGE_VOLUME`, with the service before a slash. */
   readonly can: ReadonlySet<string>;
   /** It speaks of a controller, which is not at its socket. */
@@ -123,6 +125,7 @@ export async function connectDriver(socket: string, clock: Clock): Promise<CsiDr
       name,
       nodeId: here?.nodeId,
       topology: here?.accessibleTopology ?? undefined,
+      maxVolumes: here?.maxVolumesPerNode ?? 0,
       can: new Set(can),
       lacksController: hasController && !controls,
       controller: caller(clients[1]!, clock, CALL_MS),
@@ -142,7 +145,9 @@ export function controlledBy(driver: CsiDriver, { can, controller }: CsiDriver):
 }
 
 function capabilitiesIn(service: string, { capabilities }: Wire): string[] {
-  return capabilities.map((one: Wire) => `${service}/${(one.rpc ?? one.service)?.type}`);
+  return capabilities.map(
+    (one: Wire) => `${service}/${(one.rpc ?? one.service ?? one.volumeExpansion)?.type}`,
+  );
 }
 
 function clientOf(Service: new (...args: any[]) => Client, socket: string): Client {

@@ -60,6 +60,11 @@ export class CsiDrivers {
     );
   }
 
+  get volumeLimits(): Readonly<Record<string, number>> {
+    const limited = [...this.drivers()].filter(({ maxVolumes }) => maxVolumes > 0);
+    return Object.fromEntries(limited.map(({ name, maxVolumes }) => [name, maxVolumes]));
+  }
+
   /** Errors: VolumeProblem in kubelet's words. */
   named(name: string): CsiDriver {
     for (const driver of this.drivers()) if (driver.name === name) return driver;
@@ -78,7 +83,7 @@ export class CsiDrivers {
   }
 
   private facts(): string {
-    return JSON.stringify([this.names, this.topology, this.topologyKeys]);
+    return JSON.stringify([this.names, this.topology, this.topologyKeys, this.volumeLimits]);
   }
 
   /** Those that mount volumes here, each with its controller where that is. */

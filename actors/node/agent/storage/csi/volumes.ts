@@ -20,6 +20,8 @@ import { checkContent, contentSource, takeBack } from './snapshots.ts';
 
 const PRIVATE = 0o700;
 const STAGES = 'node/STAGE_UNSTAGE_VOLUME';
+const CONTROLLER_EXPANDS = 'controller/EXPAND_VOLUME';
+const NODE_EXPANDS = 'node/EXPAND_VOLUME';
 const FS_TYPE = 'csi.storage.k8s.io/fstype';
 /** Parameters of a class that are for the cluster and not for the driver. */
 const RESERVED = 'csi.storage.k8s.io/';
@@ -116,22 +118,24 @@ export class CsiVolumes implements VolumeKind {
   }
 
   /** `target`: where one of the pods of this machine has it; undefined when none does. */
-  async expand(order: Expand, { staged, target }: StagedAt & Partial<PublishedAt>): Promise<ExpandAnswer> {
-    const source = sourceOf(order);
-    const { driver: name, volumeHandle: volumeId } = source;
-    const { secrets } = order;
-    const driver = this.driverNamed(name);
-    const capacityRange = { requiredBytes: order.sizeBytes };
-    let capacityBytes = order.sizeBytes;
-    if (driver.can.has('controller/EXPAND_VOLUME')) {
-      const grown = await driver.controller('controllerExpandVolume', { volumeId, capacityRange, secrets });
-      capacityBytes = grown.capacityBytes;
-    }
-    const place = driver.can.has(STAGES) ? staged : target;
-    const isHere = place !== undefined && (await isThere(place));
-    // One that nobody has grows on its machine when somebody gets it.
-    const isDone = !isHere || (await this.expandHere(driver, { source, capacityRange }, place));
-    return isDone ? { done: true, capacityBytes } : { done: false, isInUse: true };
+  async expand(order: Expand, at: StagedAt & Partial<PublishedAt>): Promise<ExpandAnswer> {
+    const { name, source, volumeMode, accessModes = [], mountOptions = [] } = order;
+    const volume = { name, source, accessModes, mountOptions, isBlock: volumeMode === 'Block' };
+    const driver = this.driverNamed(sourceOf(volume).driver);
+    const expanded = await expandOnController(driver, volume, order);
+    const capacityBytes = expanded.capacityBytes || order.sizeBytes;
+    if (!expanded.nodeExpansionRequired || !driver.can.has(NODE_EXPANDS))
+      return { done: true, capacityBytes };
+    const deferred = { capacityBytes, isNodeExpansionDeferred: true };
+    const path = expandsWhenStaged(driver, volume) ? at.staged : at.target;
+    if (path === undefined || !(await isThere(path))) return { done: true, ...deferred };
+    const isDone = await this.expandOnNode(
+      driver,
+      { ...volume, nodeExpansionBytes: capacityBytes },
+      path,
+      at,
+    );
+    return isDone ? { done: true, capacityBytes } : { done: false, isInUse: true, ...deferred };
   }
 
   async stage(volume: MachineVolume, { staged }: StagedAt): Promise<void> {
@@ -143,7 +147,9 @@ export class CsiVolumes implements VolumeKind {
     const shared = { volumeId, volumeCapability: capabilityOf(volume), volumeContext: volumeAttributes };
     if (driver.can.has(ATTACHES)) {
       const secrets = await this.secrets.of(source, 'controllerPublishSecretRef');
-      const attached = { ...shared, nodeId: driver.nodeId, readonly: readOnly, secrets };
+      // Without this capability CSI requires false here; NodePublishVolume still mounts read-only.
+      const readonly = readOnly && driver.can.has('controller/PUBLISH_READONLY');
+      const attached = { ...shared, nodeId: driver.nodeId, readonly, secrets };
       const { publishContext } = await driver.controller('controllerPublishVolume', attached);
       this.contexts.set(volume.name, publishContext);
     }
@@ -155,17 +161,17 @@ export class CsiVolumes implements VolumeKind {
     await driver.node('nodeStageVolume', stage).catch((error: unknown) => {
       throw unattached(driver, error);
     });
-    if (!volume.isBlock) await this.expandHere(driver, { source }, staged);
+    if (!readOnly && expandsWhenStaged(driver, volume))
+      await this.expandOnNode(driver, volume, staged, { staged });
   }
 
   async publish(volume: MachineVolume, at: PublishedAt, use: VolumeUse): Promise<void> {
     const source = sourceOf(volume);
     const isReadOnly = use.isReadOnly || source.readOnly === true;
     if (!(await isMounted(at.target))) await this.mount(volume, at, isReadOnly);
-    if (volume.isOfPod || volume.isBlock || isReadOnly) return;
+    if (volume.nodeExpansionBytes === undefined || isReadOnly) return;
     const driver = this.driverNamed(source.driver);
-    // What is staged has grown there.
-    if (!driver.can.has(STAGES)) await this.expandHere(driver, { source }, at.target);
+    if (!expandsWhenStaged(driver, volume)) await this.expandOnNode(driver, volume, at.target, at);
   }
 
   private async mount(
@@ -233,18 +239,21 @@ export class CsiVolumes implements VolumeKind {
     }
   }
 
-  /** False: not while pods use it. */
-  private async expandHere(
+  /** Calls NodeExpandVolume if the volume needs it. False if the driver cannot expand it while it is in use. */
+  private async expandOnNode(
     driver: CsiDriver,
-    { source, capacityRange }: { source: CsiSource; capacityRange?: Wire },
+    volume: MachineVolume,
     volumePath: string,
+    { staged }: StagedAt,
   ): Promise<boolean> {
-    if (!driver.can.has('node/EXPAND_VOLUME')) return true;
+    if (volume.nodeExpansionBytes === undefined || !driver.can.has(NODE_EXPANDS)) return true;
+    const source = sourceOf(volume);
     const asked = {
       volumeId: source.volumeHandle,
-      capacityRange,
+      capacityRange: { requiredBytes: volume.nodeExpansionBytes },
+      volumeCapability: capabilityOf(volume),
       volumePath,
-      stagingTargetPath: driver.can.has(STAGES) ? volumePath : '',
+      stagingTargetPath: driver.can.has(STAGES) ? staged : '',
       secrets: await this.secrets.of(source, 'nodeExpandSecretRef'),
     };
     try {
@@ -255,6 +264,35 @@ export class CsiVolumes implements VolumeKind {
       throw error;
     }
   }
+}
+
+/** A block volume is a device only at its target path, so it is expanded after it is published. */
+function expandsWhenStaged({ can }: CsiDriver, { isBlock }: MachineVolume): boolean {
+  return can.has(STAGES) && !isBlock;
+}
+
+/** Returns the ControllerExpandVolume response, or its equivalent if only the node has work to do. */
+async function expandOnController(
+  { name, can, controller }: CsiDriver,
+  volume: MachineVolume,
+  { sizeBytes, secrets, isAttached, deferredBytes = 0 }: Expand,
+): Promise<Wire> {
+  if (deferredBytes >= sizeBytes) return { capacityBytes: deferredBytes, nodeExpansionRequired: true };
+  if (!can.has(CONTROLLER_EXPANDS)) {
+    if (can.has(NODE_EXPANDS)) return { nodeExpansionRequired: true };
+    throw new VolumeProblem(`CSI driver ${name} does not support volume expansion`);
+  }
+  if (isAttached && can.has('plugin/OFFLINE') && !can.has('plugin/ONLINE')) {
+    throw new VolumeProblem(
+      `CSI driver ${name} supports only offline expansion: stop the pods that use the volume`,
+    );
+  }
+  return controller('controllerExpandVolume', {
+    volumeId: sourceOf(volume).volumeHandle,
+    capacityRange: { requiredBytes: sizeBytes },
+    volumeCapability: capabilityOf(volume),
+    secrets,
+  });
 }
 
 /** A volume that has to be attached is not here without the driver's controller: the driver may not say so. */
