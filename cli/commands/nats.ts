@@ -97,7 +97,7 @@ const renew: Action = async ({ clock }, given, flags) => {
   checkHosts(hosts);
   const taken = hosts.find((host, index) => host !== former[index] && former.includes(host));
   if (taken) throw new UsageError(`${taken} is not in its place: the order is ${former.join(' ')}`, 'nats');
-  const folders = renewServers({ directory, former, hosts, now: clock.now() });
+  const folders = await renewServers({ directory, former, hosts, now: clock.now() });
   const url = hosts.map((host, index) => `tls://${hostPort(host, Number(urls[index]!.port))}`).join(',');
   await labelKeys({ ...keys, servers: { ...keys.servers, url } });
   if (hosts.every((host, index) => host === former[index])) {

@@ -37,19 +37,19 @@ export interface ApiCertificates {
 }
 
 /** `addresses`: where the server is reached. */
-export function certificatesFor(
+export async function certificatesFor(
   secret: string,
   cluster: string,
   addresses: readonly string[],
   now: number,
-): ApiCertificates {
-  const authority = derivedAuthority(secret, `troupe ${cluster} api`, now, AUTHORITY_MS);
+): Promise<ApiCertificates> {
+  const authority = await derivedAuthority(secret, `troupe ${cluster} api`, now, AUTHORITY_MS);
   const inPods = NAMES.map((_name, index) => NAMES.slice(0, index + 1).join('.'));
   const names = [...new Set([...addresses, '127.0.0.1', 'localhost', ...inPods])];
   const admin = { name: 'admin', groups: [ADMINISTRATORS] };
   return {
     authority: authority.certificate,
-    server: newServerCertificate(authority, names, now, CERTIFICATE_MS),
-    administrator: newClientCertificate(authority, admin, now, CERTIFICATE_MS),
+    server: await newServerCertificate(authority, names, now, CERTIFICATE_MS),
+    administrator: await newClientCertificate(authority, admin, now, CERTIFICATE_MS),
   };
 }

@@ -84,7 +84,7 @@ async function keepOpen(kept: Kept): Promise<void> {
     trace.log('info', 'the Kubernetes API is served', { url, kubeconfig: place.kubeconfig });
     const withdraw = isLoopback(address) ? undefined : announce({ client, clock, trace, address, port });
     while (!signal.aborted) {
-      const made = certificates();
+      const made = await certificates();
       gateway.renew(tlsOf(made));
       writePrivate(place.kubeconfig, kubeconfigText(cluster, url, made));
       await clock.sleep(RENEW_MS, signal);
@@ -99,7 +99,7 @@ async function keepOpen(kept: Kept): Promise<void> {
 interface Opened {
   readonly gateway: Gateway;
   readonly address: string;
-  readonly certificates: () => ApiCertificates;
+  readonly certificates: () => Promise<ApiCertificates>;
 }
 
 async function open(kept: Kept, client: Client, attempt: number): Promise<Opened> {
@@ -112,7 +112,7 @@ async function open(kept: Kept, client: Client, attempt: number): Promise<Opened
   const certificates = () => certificatesFor(secret, cluster, addresses, clock.now());
   const ours = attempt < PATIENT_ATTEMPTS ? portIn(place) : 0;
   const port = listen ? (listen.port ?? PORT) : ours;
-  const tls = tlsOf(certificates());
+  const tls = tlsOf(await certificates());
   const gateway = await startGateway({ client, address, port, tls, clock, random, trace });
   if (!listen) writePrivate(place.apiPort, `${gateway.port}\n`);
   return { gateway, address, certificates };

@@ -158,7 +158,7 @@ class PrivateServer implements NatsServer {
   async renew(): Promise<boolean> {
     const { trust } = this.#options;
     if (!trust || trust === 'issued' || isLoopback(this.#host)) return false;
-    if (!prepareTls(this.#paths, trust.cluster, [this.#host], this.#clock.now()).isNew) return false;
+    if (!(await prepareTls(this.#paths, trust.cluster, [this.#host], this.#clock.now())).isNew) return false;
     send(this.pid, 'SIGHUP');
     return true;
   }
@@ -212,7 +212,7 @@ class PrivateServer implements NatsServer {
     const { texts, admin } = await prepareTrust(this.#paths, cluster, members);
     const tls = isLoopback(this.#host)
       ? undefined
-      : prepareTls(this.#paths, cluster, [this.#host], this.#clock.now());
+      : await prepareTls(this.#paths, cluster, [this.#host], this.#clock.now());
     this.credentials = { creds: admin, ca: tls?.ca };
     return { trust: texts, tls };
   }

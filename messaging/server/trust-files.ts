@@ -141,21 +141,21 @@ export interface TlsFiles {
 }
 
 /** A certificate for these names that is good for a while yet, signed with the keys in `keys`. */
-export function prepareTls(
+export async function prepareTls(
   paths: Paths,
   cluster: string,
   names: readonly string[],
   now: number,
   keys = paths,
-): TlsFiles {
-  const authority = readCertified(keys.authority, keys.authorityKey) ?? made(keys, cluster, now);
+): Promise<TlsFiles> {
+  const authority = readCertified(keys.authority, keys.authorityKey) ?? (await made(keys, cluster, now));
   const { certificate, key } = paths;
   const before = readCertified(certificate, key);
   const isNew = !before || !isGood(before.certificate, authority, names, now, SPARE_MS);
   if (isNew) {
     // Where the keys are elsewhere nobody can make it anew.
     const lifeMs = keys === paths ? CERTIFICATE_MS : AUTHORITY_MS;
-    writeCertified(paths, newServerCertificate(authority, names, now, lifeMs));
+    writeCertified(paths, await newServerCertificate(authority, names, now, lifeMs));
   }
   if (keys !== paths) writePrivate(paths.authority, authority.certificate);
   return { certificate, key, authority: paths.authority, ca: authority.certificate, isNew };
@@ -165,11 +165,16 @@ export function prepareTls(
  * A new certificate for a server elsewhere, however good its former one is. Errors: `SETUP` when the authority's key is
  * not in `keys`: nobody would trust another.
  */
-export function renewTls(paths: Paths, names: readonly string[], now: number, keys: Paths): void {
+export async function renewTls(
+  paths: Paths,
+  names: readonly string[],
+  now: number,
+  keys: Paths,
+): Promise<void> {
   const authority = readCertified(keys.authority, keys.authorityKey);
   if (!authority)
     throw new TroupeError('SETUP', `the certificate signing key ${keys.authorityKey} is missing`);
-  writeCertified(paths, newServerCertificate(authority, names, now, AUTHORITY_MS));
+  writeCertified(paths, await newServerCertificate(authority, names, now, AUTHORITY_MS));
   writePrivate(paths.authority, authority.certificate);
 }
 
@@ -197,7 +202,7 @@ export async function issueTrust(
     const paths = pathsOf(directory);
     prepareDirectory(paths);
     writePrivate(paths.issued, `${JSON.stringify(texts, null, 2)}\n`);
-    if (!isLoopback(host)) prepareTls(paths, cluster, [host], now, signer);
+    if (!isLoopback(host)) await prepareTls(paths, cluster, [host], now, signer);
   }
 }
 
@@ -214,8 +219,8 @@ export function readIssued(paths: Paths, host: string): { texts: TrustTexts; tls
   }
 }
 
-function made(paths: Paths, cluster: string, now: number): Certified {
-  const authority = newAuthority(`troupe ${cluster}`, now, AUTHORITY_MS);
+async function made(paths: Paths, cluster: string, now: number): Promise<Certified> {
+  const authority = await newAuthority(`troupe ${cluster}`, now, AUTHORITY_MS);
   writePrivate(paths.authorityKey, authority.key);
   writePrivate(paths.authority, authority.certificate);
   return authority;

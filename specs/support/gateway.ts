@@ -62,9 +62,14 @@ export async function startSpecGateway(
 
 export async function gatewayOf(client: Client, limits?: Partial<GatewayLimits>): Promise<SpecGateway> {
   const now = systemClock().now();
-  const authority = newAuthority('spec', now, HOUR_MS);
-  const server = newServerCertificate(authority, ['127.0.0.1'], now, HOUR_MS);
-  const admin = newClientCertificate(authority, { name: 'admin', groups: ['system:masters'] }, now, HOUR_MS);
+  const authority = await newAuthority('spec', now, HOUR_MS);
+  const server = await newServerCertificate(authority, ['127.0.0.1'], now, HOUR_MS);
+  const admin = await newClientCertificate(
+    authority,
+    { name: 'admin', groups: ['system:masters'] },
+    now,
+    HOUR_MS,
+  );
   const gateway = await startGateway({
     client,
     address: '127.0.0.1',

@@ -227,7 +227,7 @@ test('a token that expired, was revoked, or leads to a server that is not the cl
   expect(await refusal('node', 'n5', revoked.token)).toBe(
     'Error from server (Unauthorized): the token was revoked: ask for a new one',
   );
-  const foreign = newAuthority('other', Date.now(), 1_000_000).certificate;
+  const foreign = (await newAuthority('other', Date.now(), 1_000_000)).certificate;
   const misleading = tokenText({ ...readTokenText(revoked.token), ca: foreign });
   expect(await refusal('node', 'n5', misleading)).toContain('could not be verified as this cluster');
 }, 120_000);

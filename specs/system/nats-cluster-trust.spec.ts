@@ -108,7 +108,7 @@ test('nobody gets in anywhere without a credential of this cluster, nor is a ser
   const { publicKey, seed } = newUser();
   const jwt = await userJwt(newSeeds(), { name: 'admin', publicKey, permissions: undefined });
   writeFileSync(stranger, credsText(jwt, seed), { mode: 0o600 });
-  const foreign = newAuthority('other', clock.now(), 1_000_000).certificate;
+  const foreign = (await newAuthority('other', clock.now(), 1_000_000)).certificate;
   for (const url of cluster.urls) {
     // The servers tell even a stranger of each other.
     await expect(connect(stranger, [url])).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
@@ -126,7 +126,7 @@ test('routes are for servers with a certificate of the cluster, and a server has
     const own = join(directory, String(index + 1));
     const read = (name: string) => readFileSync(join(own, name), 'utf8');
     const certified = { cert: read('server.crt'), key: read('server.key') };
-    const { certificate: cert, key } = newAuthority('other', clock.now(), 1_000_000);
+    const { certificate: cert, key } = await newAuthority('other', clock.now(), 1_000_000);
     const { route } = ports[index];
     expect(await heardAtRoute(hostname, route)).toBe('');
     expect(await heardAtRoute(hostname, route, { cert, key })).toBe('');

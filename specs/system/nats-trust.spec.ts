@@ -367,7 +367,7 @@ test('beyond loopback everything goes over TLS, for the cluster’s own authorit
     expect(far.server.url).toMatch(/^tls:\/\//);
     const { bus } = await far.connect(creds);
     expect(bus.status).toBe('connected');
-    const wrong = newAuthority('another', clock.now(), 1_000_000).certificate;
+    const wrong = (await newAuthority('another', clock.now(), 1_000_000)).certificate;
     await expect(far.connect(creds, { ca: wrong })).rejects.toMatchObject({
       code: 'UNAUTHORIZED',
       message: expect.stringContaining('could not be verified as this cluster'),

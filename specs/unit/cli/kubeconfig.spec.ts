@@ -22,8 +22,8 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(directory, { recursive: true }));
 
-test('it names the cluster, holds all that is needed, and its certificates fit', () => {
-  const made = certificatesFor('secret', 'dev', ['10.0.0.1'], NOW);
+test('it names the cluster, holds all that is needed, and its certificates fit', async () => {
+  const made = await certificatesFor('secret', 'dev', ['10.0.0.1'], NOW);
   const config = parse(kubeconfigText('dev', 'https://10.0.0.1:6443', made));
   expect([config['current-context'], config.contexts[0].context]).toEqual([
     'troupe-dev',

@@ -31,21 +31,21 @@ test('only administrators may; others hear who they are, and nobody hears whethe
   const nobody = await ask('GET', PODS, { as: null });
   expect([nobody.status, nobody.value.reason]).toEqual([401, 'Unauthorized']);
   expect((await ask('GET', '/livez', { as: null })).text).toBe('ok');
-  const stranger = newClientCertificate(
-    newAuthority('spec', now, HOUR_MS),
+  const stranger = await newClientCertificate(
+    await newAuthority('spec', now, HOUR_MS),
     { name: 'admin', groups: ['system:masters'] },
     now,
     HOUR_MS,
   );
   expect((await ask('GET', PODS, { as: stranger })).status).toBe(401);
-  const late = newClientCertificate(
+  const late = await newClientCertificate(
     authority,
     { name: 'a', groups: ['system:masters'] },
     now - 2 * HOUR_MS,
     HOUR_MS,
   );
   expect((await ask('GET', PODS, { as: late })).status).toBe(401);
-  const user = newClientCertificate(authority, { name: 'ann', groups: ['dev'] }, now, HOUR_MS);
+  const user = await newClientCertificate(authority, { name: 'ann', groups: ['dev'] }, now, HOUR_MS);
   const refused = await ask('GET', PODS, { as: user });
   expect([refused.status, refused.value.reason]).toEqual([403, 'Forbidden']);
   const path = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
@@ -62,14 +62,14 @@ test('who asks as somebody else may what that one may, and only administrators d
   expect((await as({ 'Impersonate-Group': 'dev' })).status).toBe(400);
   const stream = { Connection: 'Upgrade', Upgrade: 'SPDY/3.1', 'Impersonate-User': 'ann' };
   expect((await ask('POST', `${PODS}/web/exec?command=a`, { headers: stream })).status).toBe(403);
-  const user = newClientCertificate(gateway.authority, { name: 'ann', groups: ['dev'] }, now, HOUR_MS);
+  const user = await newClientCertificate(gateway.authority, { name: 'ann', groups: ['dev'] }, now, HOUR_MS);
   const path = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
   const other = { as: user, body: {}, headers: { 'Impersonate-User': 'admin' } };
   expect((await ask('POST', path, other)).value.message).toContain('User "ann" cannot impersonate');
 });
 
 test('the certificate of a server is no administrator, whatever it is called', async () => {
-  const server = newServerCertificate(gateway.authority, ['system:masters'], now, HOUR_MS);
+  const server = await newServerCertificate(gateway.authority, ['system:masters'], now, HOUR_MS);
   expect((await ask('GET', PODS, { as: server })).status).toBe(403);
 });
 

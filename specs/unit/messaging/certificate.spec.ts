@@ -4,6 +4,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
+  type Certified,
   derivedAuthority,
   isGood,
   newAuthority,
@@ -15,8 +16,12 @@ import { issueTrust, serverPaths } from '../../../messaging/server/index.ts';
 const DAY_MS = 86_400_000;
 const NOW = Date.UTC(2026, 0, 2, 3, 4, 5);
 const names = ['10.1.2.3', 'fd00::7', 'n1.example'];
-const authority = newAuthority('troupe dev', NOW, 3_650 * DAY_MS);
-const server = newServerCertificate(authority, names, NOW, 90 * DAY_MS);
+let authority: Certified;
+let server: Certified;
+beforeAll(async () => {
+  authority = await newAuthority('troupe dev', NOW, 3_650 * DAY_MS);
+  server = await newServerCertificate(authority, names, NOW, 90 * DAY_MS);
+});
 
 test('an authority signs itself and may sign others', () => {
   const read = new X509Certificate(authority.certificate);
@@ -25,23 +30,23 @@ test('an authority signs itself and may sign others', () => {
   expect(Date.parse(read.validTo) - NOW).toBe(3_650 * DAY_MS);
 });
 
-test('a server’s certificate names its addresses, is signed by the authority, and is no authority', () => {
+test('a server’s certificate names its addresses, is signed by the authority, and is no authority', async () => {
   const read = new X509Certificate(server.certificate);
   const above = new X509Certificate(authority.certificate);
   expect(read.subjectAltName).toBe('IP Address:10.1.2.3, IP Address:FD00:0:0:0:0:0:0:7, DNS:n1.example');
   expect([read.ca, read.checkIssued(above), read.verify(above.publicKey)]).toEqual([false, true, true]);
   expect(Date.parse(read.validFrom)).toBe(NOW - 3_600_000);
   expect(read.serialNumber).not.toBe(
-    new X509Certificate(newServerCertificate(authority, names, NOW, 1).certificate).serialNumber,
+    new X509Certificate((await newServerCertificate(authority, names, NOW, 1)).certificate).serialNumber,
   );
 });
 
-test('dates beyond 2049 are written as they must be', () => {
-  const late = newAuthority('late', Date.UTC(2060, 5, 1), DAY_MS);
+test('dates beyond 2049 are written as they must be', async () => {
+  const late = await newAuthority('late', Date.UTC(2060, 5, 1), DAY_MS);
   expect(Date.parse(new X509Certificate(late.certificate).validTo)).toBe(Date.UTC(2060, 5, 2));
 });
 
-test('a certificate is good for its names, by its authority, until it ends soon', () => {
+test('a certificate is good for its names, by its authority, until it ends soon', async () => {
   const good = (change: Partial<{ names: string[]; now: number; by: typeof authority }>) =>
     isGood(server.certificate, change.by ?? authority, change.names ?? names, change.now ?? NOW, 30 * DAY_MS);
   expect(good({})).toBe(true);
@@ -50,7 +55,7 @@ test('a certificate is good for its names, by its authority, until it ends soon'
   expect(good({ names: ['n2.example'] })).toBe(false);
   expect(good({ now: NOW + 61 * DAY_MS })).toBe(false);
   expect(good({ now: NOW - 2 * DAY_MS })).toBe(false);
-  expect(good({ by: newAuthority('troupe dev', NOW, DAY_MS) })).toBe(false);
+  expect(good({ by: await newAuthority('troupe dev', NOW, DAY_MS) })).toBe(false);
   expect(isGood('rubbish', authority, names, NOW, 0)).toBe(false);
 });
 
@@ -69,25 +74,27 @@ test('what is issued to a server elsewhere lasts as long as the authority, since
   }
 });
 
-test('who asks is told by name and groups, and may do nothing but ask', () => {
+test('who asks is told by name and groups, and may do nothing but ask', async () => {
   const admin = { name: 'admin', groups: ['system:masters', 'dev'] };
-  const read = new X509Certificate(newClientCertificate(authority, admin, NOW, DAY_MS).certificate);
+  const read = new X509Certificate((await newClientCertificate(authority, admin, NOW, DAY_MS)).certificate);
   expect(read.subject).toBe('O=system:masters\nO=dev\nCN=admin');
   // Of clients alone: it cannot stand for a server.
   expect([read.ca, read.subjectAltName, read.keyUsage]).toEqual([false, undefined, ['1.3.6.1.5.5.7.3.2']]);
   expect(read.checkIssued(new X509Certificate(authority.certificate))).toBe(true);
 });
 
-test('whoever has the secret makes the same authority again, and nobody else does', () => {
-  const first = derivedAuthority('secret', 'api', NOW, DAY_MS);
-  const later = new X509Certificate(derivedAuthority('secret', 'api', NOW + DAY_MS, DAY_MS).certificate);
+test('whoever has the secret makes the same authority again, and nobody else does', async () => {
+  const first = await derivedAuthority('secret', 'api', NOW, DAY_MS);
+  const later = new X509Certificate(
+    (await derivedAuthority('secret', 'api', NOW + DAY_MS, DAY_MS)).certificate,
+  );
   const admin = new X509Certificate(
-    newClientCertificate(first, { name: 'a', groups: [] }, NOW, DAY_MS).certificate,
+    (await newClientCertificate(first, { name: 'a', groups: [] }, NOW, DAY_MS)).certificate,
   );
   expect([admin.checkIssued(later), admin.verify(later.publicKey)]).toEqual([true, true]);
   for (const other of [
-    derivedAuthority('other', 'api', NOW, 1),
-    derivedAuthority('secret', 'else', NOW, 1),
+    await derivedAuthority('other', 'api', NOW, 1),
+    await derivedAuthority('secret', 'else', NOW, 1),
   ]) {
     expect(admin.verify(new X509Certificate(other.certificate).publicKey)).toBe(false);
   }

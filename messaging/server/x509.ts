@@ -1,0 +1,90 @@
+// Signs X.509 certificates with @peculiar/x509. Import this module lazily: the library is slow to load and installs
+// the Reflect metadata polyfill globally.
+import { createPublicKey, type KeyObject, webcrypto } from 'node:crypto';
+import { isIP } from 'node:net';
+import {
+  AuthorityKeyIdentifierExtension,
+  BasicConstraintsExtension,
+  ExtendedKeyUsage,
+  ExtendedKeyUsageExtension,
+  type Extension,
+  type JsonGeneralName,
+  KeyUsageFlags,
+  KeyUsagesExtension,
+  Name,
+  SubjectAlternativeNameExtension,
+  SubjectKeyIdentifierExtension,
+  X509Certificate,
+  X509CertificateGenerator,
+} from '@peculiar/x509';
+import ipaddr from 'ipaddr.js';
+
+const ALGORITHM = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
+/** Certificates are backdated by this much, for machines whose clocks are behind. */
+const CLOCK_SKEW_MS = 3_600_000;
+/** RFC 5280's upper bound for a common name or an organization. */
+const MAX_NAME_LENGTH = 64;
+
+export interface CertificateRequest {
+  readonly usage: 'authority' | 'server' | 'client';
+  readonly name: string;
+  readonly groups?: readonly string[];
+  /** A server's IP addresses and DNS names. */
+  readonly hosts?: readonly string[];
+  readonly now: number;
+  readonly lifeMs: number;
+}
+
+/** Returns PEM. `issuer` is the authority's certificate; without it the result is self-signed. */
+export async function signCertificate(
+  request: CertificateRequest,
+  subjectKey: KeyObject,
+  issuerKey: KeyObject,
+  issuer?: string,
+): Promise<string> {
+  const { name, groups = [], now, lifeMs } = request;
+  const text = (value: string) => [{ utf8String: value.slice(0, MAX_NAME_LENGTH) }];
+  const spki = (key: KeyObject) => key.export({ type: 'spki', format: 'der' });
+  const subject = new Name([...groups.map((group) => ({ O: text(group) })), { CN: text(name) }]);
+  const pkcs8 = issuerKey.export({ type: 'pkcs8', format: 'der' });
+  const certificate = await X509CertificateGenerator.create({
+    subject,
+    issuer: issuer === undefined ? subject : new X509Certificate(issuer).subjectName,
+    notBefore: new Date(now - CLOCK_SKEW_MS),
+    notAfter: new Date(now + lifeMs),
+    publicKey: spki(subjectKey),
+    signingKey: await webcrypto.subtle.importKey('pkcs8', pkcs8, ALGORITHM, false, ['sign']),
+    signingAlgorithm: ALGORITHM,
+    extensions: [
+      ...usageExtensions(request),
+      await SubjectKeyIdentifierExtension.create(spki(subjectKey)),
+      await AuthorityKeyIdentifierExtension.create(spki(createPublicKey(issuerKey))),
+    ],
+  });
+  return `${certificate.toString('pem')}\n`;
+}
+
+function usageExtensions({ usage, hosts = [] }: CertificateRequest): Extension[] {
+  const { keyCertSign, cRLSign, digitalSignature } = KeyUsageFlags;
+  const { serverAuth, clientAuth } = ExtendedKeyUsage;
+  if (usage === 'authority') {
+    return [
+      new BasicConstraintsExtension(true, undefined, true),
+      new KeyUsagesExtension(keyCertSign | cRLSign, true),
+    ];
+  }
+  const keyUsage = new KeyUsagesExtension(digitalSignature, true);
+  if (usage === 'client') return [keyUsage, new ExtendedKeyUsageExtension([clientAuth])];
+  return [
+    keyUsage,
+    // A NATS server is the client when it opens a route.
+    new ExtendedKeyUsageExtension([serverAuth, clientAuth]),
+    new SubjectAlternativeNameExtension(hosts.map(alternativeName)),
+  ];
+}
+
+function alternativeName(host: string): JsonGeneralName {
+  return isIP(host)
+    ? { type: 'ip', value: ipaddr.parse(host).toNormalizedString() }
+    : { type: 'dns', value: host };
+}
