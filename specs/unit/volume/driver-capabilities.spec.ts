@@ -19,6 +19,10 @@ test.each(['Immediate', 'WaitForFirstConsumer'])(
   async (volumeBindingMode) => {
     agent.allocatable = { [`attachable-volumes-csi-${DRIVER}`]: '2' };
     await world.clock.until(agent.register());
+    const annotations = { 'troupe.dev/provisioners': DRIVER };
+    await world.change('nodes', 'n1', {
+      metadata: { annotations, labels: { 'kubernetes.io/hostname': 'n1' } },
+    });
     await world.make(storageClass('csi', { provisioner: DRIVER, volumeBindingMode }));
     for (const name of ['a', 'b', 'c']) {
       await world.make(claim(name, '1Gi', { storageClassName: 'csi' }));
