@@ -51,6 +51,7 @@ test.each(['pods', 'workloads', 'services', 'names', 'placement', 'volumes', 'no
       shards: rig.host.kernel.limits.shards,
     });
     try {
+      for await (const { object } of rig.client.watch('nodes')) if (object.metadata.name === 'n2') break;
       const commands = commandsOf(guide);
       expect(commands.length).toBeGreaterThan(2);
       for (const command of commands) {

@@ -1,0 +1,53 @@
+// Checks that relative links in the documentation point to existing files and headings, and that no page is orphaned.
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+
+const ROOT = resolve(import.meta.dirname, '../..');
+
+const pathsUnder = (folder: string): string[] =>
+  readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' }).map((path) => join(folder, path));
+
+const PAGES = [...readdirSync(ROOT), ...['docs', 'actors', 'examples'].flatMap(pathsUnder)].filter((path) =>
+  path.endsWith('.md'),
+);
+
+function proseOf(page: string): string {
+  return readFileSync(join(ROOT, page), 'utf8').replace(/^ *```[\s\S]*?^ *```/gm, '');
+}
+
+/** The anchors that GitHub derives from a page's headings. */
+function anchorsOf(page: string): string[] {
+  const headings = proseOf(page).match(/(?<=^#+ ).*/gm) ?? [];
+  return headings.map((heading) =>
+    heading
+      .toLowerCase()
+      .replace(/[^\w -]/g, '')
+      .replaceAll(' ', '-'),
+  );
+}
+
+const LINKS = PAGES.flatMap((page) =>
+  [...proseOf(page).matchAll(/\]\((?!\w+:)([^)#]*)(?:#([^)]*))?\)/g)].map(([, path, anchor]) => ({
+    page,
+    target: path ? join(dirname(page), path) : page,
+    anchor,
+  })),
+);
+
+test('every link points to an existing file and heading', () => {
+  expect(LINKS).toContainEqual({ page: 'README.md', target: 'docs/guides/nats.md', anchor: 'connect' });
+  const broken = LINKS.filter(
+    ({ target, anchor }) =>
+      !existsSync(join(ROOT, target)) || (anchor && !anchorsOf(target).includes(anchor)),
+  );
+  expect(broken).toEqual([]);
+});
+
+test('every page under docs is reachable from the README', () => {
+  const reached = new Set(['README.md']);
+  for (const from of reached) for (const { page, target } of LINKS) if (page === from) reached.add(target);
+  const orphans = PAGES.filter(
+    (page) => page.startsWith('docs') && !reached.has(page) && !reached.has(dirname(page)),
+  );
+  expect(orphans).toEqual([]);
+});
