@@ -19,7 +19,7 @@ export interface EncryptionKey {
   derive(purpose: 'store' | 'backup'): Buffer;
 }
 
-/** Trailing line breaks are not part of the key. Errors: `SETUP` if the file is missing, not private or too short. */
+/** Trailing whitespace is not part of the key. Errors: `SETUP` if the file is missing, not private or too short. */
 export function readKeyFile(path: string): EncryptionKey {
   const file = resolve(path);
   let secret: Buffer;
@@ -28,7 +28,7 @@ export function readKeyFile(path: string): EncryptionKey {
     if (!stats.isFile() || stats.size > MAX_KEY_BYTES)
       throw new Error(`it must be a regular file of at most ${MAX_KEY_BYTES} bytes`);
     if (stats.mode & 0o007) throw new Error('other users can access it (run chmod 600 on it)');
-    secret = Buffer.from(readFileSync(file, 'latin1').replace(/[\r\n]+$/, ''), 'latin1');
+    secret = Buffer.from(readFileSync(file, 'latin1').replace(/[ \t\r\n]+$/, ''), 'latin1');
     if (secret.length < MIN_KEY_BYTES) throw new Error(`it must hold at least ${MIN_KEY_BYTES} random bytes`);
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;

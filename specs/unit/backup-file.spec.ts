@@ -56,7 +56,7 @@ test('an encrypted backup needs its own key', async () => {
   await expect(readBackup(path, readKeyFile(file('other', 'o'.repeat(32))))).rejects.toThrow(
     'not encrypted with',
   );
-  expect(await readBackup(path, readKeyFile(file('crlf', `${'k'.repeat(32)}\r\n`)))).toEqual(saved);
+  expect(await readBackup(path, readKeyFile(file('crlf', `${'k'.repeat(32)} \r\n`)))).toEqual(saved);
 });
 
 test('a backup does not replace an unrelated file', async () => {
