@@ -1,0 +1,87 @@
+// A host and a node lag while objects are deleted and their tombstones are compacted. Neither may keep or restore one.
+import { CompactedLog } from '../../actors/kernel/store/compacted-log.ts';
+import { startSimulatedNode } from '../../lab/sim/node.ts';
+import { replaced } from '../../lab/sim/planting.ts';
+import { seededRandom } from '../../messaging/memory/index.ts';
+import { KernelWorld, podNamed } from '../support/kernel-world.ts';
+
+const SEEDS = [0, 1, 2, 3, 4, 5, 6, 7];
+const OPTIONS = { historyRetention: { maxAgeMs: 30_000 }, limits: { tombstoneGraceMs: 5_000 } };
+
+/** Resolves to the places whose pods differ from those that the client left. */
+async function run(seed: number): Promise<string[]> {
+  const random = seededRandom(seed);
+  const world = new KernelWorld();
+  const { clock, network, cluster } = world;
+  const [healthy, lagging] = [await world.host('h1', OPTIONS), await world.host('h2', OPTIONS)];
+  const node = await clock.until(
+    startSimulatedNode({ world: world.of('n1'), cluster, node: 'n1', shards: 64 }),
+  );
+  await clock.until(node.agent.ready);
+  const client = world.client();
+  const uids = new Map<string, string>();
+  const create = async (name: string) => {
+    uids.set(name, (await clock.until(client.create(podNamed(name, { nodeName: 'n1' })))).metadata.uid!);
+  };
+  const disconnect = (...names: string[]) => {
+    network.faults = { connected: (name) => !names.includes(name) };
+    network.refresh();
+  };
+  const names = ['p0', 'p1', 'p2', 'p3', 'p4', 'p5'];
+  for (const name of names) await create(name);
+  // In odd seeds the partition begins while the pods are starting.
+  await clock.advance(seed % 2 === 0 ? 5_000 : Math.floor(random.next() * 20));
+  disconnect('h2', 'n1');
+  await clock.advance(10_000);
+  for (const name of names) {
+    if (name !== 'p0' && random.next() < 0.3) continue;
+    await clock.until(client.delete('pods', name, { gracePeriodSeconds: 0 }));
+    uids.delete(name);
+    await clock.advance(1_000 + Math.floor(random.next() * 5_000));
+    if (name !== 'p0' && random.next() < 0.4) await create(name);
+  }
+  await clock.advance(50_000);
+  const { bucket, view } = lagging.kernel;
+  expect(await healthy.kernel.bucket.history('pods.default.p0')).toEqual([]);
+  // The host that lagged takes over everything, and is the only one that the node can ask.
+  healthy.crash();
+  disconnect('n1');
+  await clock.advance(Math.floor(random.next() * 10_000));
+  disconnect();
+  await clock.advance(180_000);
+  const stored = await Promise.all(names.map((name) => bucket.get(`pods.default.${name}`)));
+  const found = {
+    store: stored.flatMap((entry) => (entry ? [JSON.parse(Buffer.from(entry.value).toString()).object] : [])),
+    view: [...view.all('pods')].map(({ record }) => record.object),
+    list: (await clock.until(client.list('pods'))).items,
+    node: (await clock.until(node.machine.runtime.listPodSandbox())).map(({ uid }) => ({
+      metadata: { uid },
+    })),
+  };
+  const expected = [...uids.values()].sort().join();
+  return Object.entries(found)
+    .filter(
+      ([, pods]) =>
+        pods
+          .map(({ metadata }) => metadata.uid)
+          .sort()
+          .join() !== expected,
+    )
+    .map(([place]) => place);
+}
+
+test.each(SEEDS)('seed %i: deleted pods stay deleted everywhere', async (seed) => {
+  expect(await run(seed)).toEqual([]);
+});
+
+test('planted bug: a view that ignores the mark keeps and lists deleted pods', async () => {
+  const bug = replaced(CompactedLog, 'mark', () => async () => ({
+    compactedRevision: 0,
+    tombstoneRevision: 0,
+  }));
+  try {
+    expect(await run(0)).toEqual(['view', 'list']);
+  } finally {
+    bug.remove();
+  }
+});
