@@ -1,5 +1,7 @@
 // The context file: how to reach a cluster, left behind by `troupe up` for every later command. It says
 // where a secret lies or is one, so it is private (0600 in a directory 0700) and is refused when others could read it.
+
+import { existsSync, statSync } from 'node:fs';
 import { chmod, mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { TroupeError } from '../schemas/errors.ts';
@@ -23,9 +25,15 @@ export const DEFAULT_CLUSTER = 'dev';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
-/** Where the state of a cluster on this machine is kept. */
-export function stateDirectory(cluster: string, env: Env): string {
-  return join(env.XDG_STATE_HOME || '/var/lib', 'troupe', cluster);
+export const DIRECTORY_HELP =
+  'the state directory (default: /var/lib/troupe/<cluster>; without root, in ~/.local/state)';
+
+/** The default state directory of a cluster. A user who owns the directory in /var/lib keeps using it. */
+export function stateDirectory(cluster: string, env: Env, uid = process.getuid?.()): string {
+  if (env.XDG_STATE_HOME) return join(env.XDG_STATE_HOME, 'troupe', cluster);
+  const system = join('/var/lib/troupe', cluster);
+  if (uid === 0 || !env.HOME || (existsSync(system) && statSync(system).uid === uid)) return system;
+  return join(env.HOME, '.local/state/troupe', cluster);
 }
 
 export function contextPath(cluster: string, env: Env): string {

@@ -9,8 +9,13 @@ export const COMMANDS: readonly CommandRow[] = [
     load: () => import('./commands/up.ts'),
   },
   {
+    name: 'stop',
+    about: 'Stop the cluster on this machine and keep its data',
+    load: () => import('./commands/stop.ts'),
+  },
+  {
     name: 'down',
-    about: 'Take the cluster off this machine and leave nothing behind',
+    about: 'Stop the cluster on this machine and erase its data',
     load: () => import('./commands/down.ts'),
   },
   {

@@ -1,33 +1,95 @@
-// `troupe down`: ends a cluster on this machine and leaves nothing of it behind, however it was left, but what
-// persistent volumes hold: that goes when it is asked for.
+// `troupe down`: stops a cluster on this machine and erases its data, except persistent volumes unless asked.
 import type { Command } from 'commander';
+import { persistentVolumes, realNodePaths } from '../../actors/node/agent/real-removal.ts';
+import { stateFiles } from '../../daemon/state-files.ts';
+import { bucketsOf } from '../../messaging/subjects.ts';
 import type { CommandDefinition } from '../command.ts';
-import { DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
-import { placeOf, readPlan } from '../up/place.ts';
+import { DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../context.ts';
+import type { Io } from '../io.ts';
+import { type Place, type Plan, placeOf, readPlan } from '../up/place.ts';
 import { Progress } from '../up/progress.ts';
+import { roleProcesses } from '../up/roles.ts';
 import { takeDown } from '../up/take-down.ts';
 
 interface DownFlags {
   readonly keepData?: boolean;
   readonly volumes?: boolean;
+  readonly yes?: boolean;
   readonly directory?: string;
 }
+
+const MAX_LISTED_FILES = 5;
 
 export const command: CommandDefinition<DownFlags> = {
   declare: (on: Command) =>
     on
-      .option('--keep-data', 'keep the store, so that up goes on where this ended')
-      .option('--volumes', 'remove what persistent volumes hold, too; without it that is kept')
-      .option('--directory <path>', 'where everything is kept (default: /var/lib/troupe/<cluster>)'),
+      .option('--keep-data', 'erase nothing, like troupe stop')
+      .option('--volumes', 'also erase the contents of persistent volumes')
+      .option('-y, --yes', 'do not ask for confirmation on a terminal')
+      .option('--directory <path>', DIRECTORY_HELP),
   run: async ({ io, clock, globals }, _args, flags) => {
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
-    const directory = flags.directory ?? stateDirectory(cluster, io.env);
+    const place = placeOf(flags.directory ?? stateDirectory(cluster, io.env));
+    const { directory } = place;
     const progress = new Progress(io.stderr, clock);
+    const plan = readPlan(place);
+    const name = plan?.cluster ?? cluster;
     const keepData = flags.keepData ?? false;
-    // A directory knows whose it is; the flags may not.
-    const { cluster: name } = readPlan(placeOf(directory)) ?? { cluster };
     const keepVolumes = keepData || flags.volumes !== true;
-    const was = await takeDown({ directory, clock, progress, keepData, keepVolumes });
-    io.stdout.write(`cluster "${name}" is ${was ? 'down' : 'not up'}\n`);
+    const erased = keepData ? '' : dataToErase(place, plan, keepVolumes).join(', ');
+    if (erased && !flags.yes && io.stdin.isTty && io.stdout.isTty && io.stderr.isTty) {
+      progress.say(`This erases from ${directory}: ${erased}. "troupe stop" keeps the data.`);
+      if (!(await confirm(io, `Erase cluster "${name}"?`))) {
+        progress.say('nothing was changed');
+        return 1;
+      }
+    }
+    const existed = await takeDown({ directory, clock, progress, keepData, keepVolumes });
+    if (erased)
+      for (const line of [`erased from ${directory}: ${erased}`, ...keptLines(place, plan)])
+        progress.say(line);
+    io.stdout.write(`cluster "${name}" is ${existed ? 'down' : 'not up'}\n`);
+    return 0;
   },
 };
+
+function dataToErase(place: Place, plan: Plan | undefined, keepVolumes: boolean): string[] {
+  const data: string[] = [];
+  if (plan?.privateServer) data.push('the store with all objects');
+  if (plan?.runtime === 'containerd') data.push(plan.criSocket ? 'containers' : 'containers, images');
+  if (plan || roleProcesses(place.directory).length > 0) data.push('credentials, settings, logs');
+  const volumes = keepVolumes ? undefined : volumeCount(place);
+  return volumes ? [...data, volumes] : data;
+}
+
+function keptLines(place: Place, plan: Plan | undefined): string[] {
+  const lines: string[] = [];
+  const volumes = volumeCount(place);
+  if (volumes)
+    lines.push(
+      `kept ${volumes} in ${realNodePaths(place.node).persistent}; erase with "troupe down --volumes"`,
+    );
+  const { foreign } = stateFiles(place.directory);
+  const more = foreign.length > MAX_LISTED_FILES ? ` and ${foreign.length - MAX_LISTED_FILES} more` : '';
+  if (foreign.length > 0)
+    lines.push(
+      `kept files that Troupe did not create: ${foreign.slice(0, MAX_LISTED_FILES).join(', ')}${more}`,
+    );
+  if (plan && !plan.privateServer && !plan.joined) {
+    const { objects, leases, events } = bucketsOf(plan.cluster);
+    lines.push(`your NATS server keeps what was stored there: buckets ${objects}, ${leases}, ${events}`);
+  }
+  return lines;
+}
+
+function volumeCount({ node }: Place): string | undefined {
+  const { length } = persistentVolumes(node);
+  return length === 0 ? undefined : `${length} persistent volume${length === 1 ? '' : 's'}`;
+}
+
+/** A terminal delivers one line per read. End of input and Ctrl-C mean no. */
+async function confirm({ stdin, stderr, signal }: Io, question: string): Promise<boolean> {
+  stderr.write(`${question} [y/N] `);
+  for await (const line of stdin.read(signal)) return /^y(es)?$/i.test(Buffer.from(line).toString().trim());
+  return false;
+}

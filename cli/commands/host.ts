@@ -5,18 +5,20 @@ import type { Command } from 'commander';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
 import { contextPath, DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
-import { type ApiFlags, apiListenOf, declareApi } from '../gateway/flag.ts';
+import { apiListenOf, declareApi } from '../gateway/flag.ts';
 import { declareJoin, type JoinFlags, joinFrom } from '../join/command.ts';
 import { joinFirst } from '../join/foreground.ts';
+import { clusterLimitsOf, declareClusterLimits } from '../up/cluster-limit-flags.ts';
 import { runHost } from '../up/host-process.ts';
-import { declareLiveness, type LivenessFlags, livenessOf } from '../up/liveness-flags.ts';
+import { declareLiveness, livenessOf } from '../up/liveness-flags.ts';
 import { placeOf, readPlan } from '../up/place.ts';
+import { declareRemembered } from '../up/remembered-flags.ts';
 import { declareReplicas, replicasOf } from '../up/replicas.ts';
-import { declareRetention, type RetentionFlags, retentionOf } from '../up/retention-flags.ts';
-import { declareServices, loadBalancerPoolOf, type ServiceFlags, servicesOf } from '../up/service-flags.ts';
+import { declareRetention, retentionOf } from '../up/retention-flags.ts';
+import { declareServices, loadBalancerPoolOf, servicesOf } from '../up/service-flags.ts';
 import { machineName } from '../up/start.ts';
 
-interface HostFlags extends LivenessFlags, RetentionFlags, ServiceFlags, JoinFlags, ApiFlags {
+interface HostFlags extends JoinFlags {
   readonly name?: string;
   readonly directory?: string;
   readonly replicas?: string;
@@ -24,9 +26,16 @@ interface HostFlags extends LivenessFlags, RetentionFlags, ServiceFlags, JoinFla
 
 export const command: CommandDefinition<HostFlags> = {
   declare: (on: Command) =>
-    declareJoin(declareApi(declareServices(declareLiveness(declareReplicas(declareRetention(on))))), 'host')
-      .option('--name <name>', 'unique among the hosts of the cluster (default: the name of this machine)')
-      .addOption(on.createOption('--directory <path>').hideHelp()),
+    declareRemembered(
+      declareJoin(
+        declareApi(
+          declareServices(declareLiveness(declareReplicas(declareRetention(declareClusterLimits(on))))),
+        ),
+        'host',
+      )
+        .option('--name <name>', 'unique among the hosts of the cluster (default: the name of this machine)')
+        .addOption(on.createOption('--directory <path>').hideHelp()),
+    ),
   run: async (session, [action], flags) => {
     const { io, clock, globals } = session;
     if (action !== undefined) return joinFrom(session, 'host', action, flags);
@@ -47,7 +56,8 @@ export const command: CommandDefinition<HostFlags> = {
     await joinFirst({ flags, role: 'host', name, directory: own, contextFile, io, clock, trace });
     const ports = { clock, trace, signal };
     const historyRetention = retentionOf(flags, 'host') ?? plan?.historyRetention;
-    const given = { historyRetention, replicas, liveness, services, loadBalancerPool, apiListen };
+    const limits = { ...plan?.clusterLimits, ...clusterLimitsOf(flags, 'host') };
+    const given = { limits, historyRetention, replicas, liveness, services, loadBalancerPool, apiListen };
     await runHost({ name, contextFile, directory, syncAlways, ...given, ...ports });
     return 0;
   },

@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import type { Command } from 'commander';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
-import { contextPath, DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
+import { contextPath, DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../context.ts';
 import { declareJoin, type JoinFlags, joinFrom } from '../join/command.ts';
 import { joinFirst } from '../join/foreground.ts';
 import {
@@ -18,6 +18,7 @@ import {
 } from '../up/node-flags.ts';
 import { runNode } from '../up/node-process.ts';
 import { declareProxy, proxyOf } from '../up/proxy-flags.ts';
+import { declareRemembered } from '../up/remembered-flags.ts';
 import { machineName } from '../up/start.ts';
 
 interface NodeFlags extends NodeLimitFlags, JoinFlags {
@@ -29,11 +30,13 @@ interface NodeFlags extends NodeLimitFlags, JoinFlags {
 
 export const command: CommandDefinition<NodeFlags> = {
   declare: (on: Command) =>
-    declareJoin(declareProxy(declareNodeLimits(on)), 'node')
-      .option('--directory <path>', 'where everything is kept (default: /var/lib/troupe/<cluster>)')
-      .option('--name <name>', `name of the node (default: ${hostname()})`)
-      .option('--cri-socket <path>', 'use the container runtime that listens there, with its own network')
-      .option('--drain', 'end the containers, too, when it is asked to end'),
+    declareRemembered(
+      declareJoin(declareProxy(declareNodeLimits(on)), 'node')
+        .option('--directory <path>', DIRECTORY_HELP)
+        .option('--name <name>', `name of the node (default: ${hostname()})`)
+        .option('--cri-socket <path>', 'use the container runtime that listens there, with its own network')
+        .option('--drain', 'end the containers, too, when it is asked to end'),
+    ),
   run: async (session, [action], flags) => {
     const { io, clock, globals, version } = session;
     if (action !== undefined) return joinFrom(session, 'node', action, flags);

@@ -1,6 +1,7 @@
 // `troupe restore FILE`: replaces all objects of a stopped cluster with those of a backup.
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
+import { checkNamesAreFree } from '../../daemon/state-files.ts';
 import { readBackup } from '../../daemon/store/backup-file.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
 import { prepareStore, restoreStore } from '../../daemon/store/private-store.ts';
@@ -49,6 +50,7 @@ export const command: CommandDefinition<RestoreFlags> = {
     } else {
       if (roleProcesses(place.directory).length > 0)
         throw new TroupeError('SETUP', `cluster "${cluster}" is running: run "troupe stop" first`);
+      if (!plan) checkNamesAreFree(place.directory, {});
       const isNew = !existsSync(place.nats);
       const store = { directory: makePlace(place.directory).nats, cluster, clock };
       if (isNew) await prepareStore(store, { encryptionKeyFile });

@@ -1,86 +1,79 @@
 // `troupe up`: a cluster on this machine. In the foreground it shows what happens and takes everything down on
 // Ctrl-C but for the data; with --detach it leaves the cluster running.
 
-import { createReadStream, existsSync } from 'node:fs';
+import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
-import { checkProxy } from '../../actors/node/agent/network/packet-rules.ts';
-import { TroupeError } from '../../schemas/errors.ts';
 import { type CommandDefinition, several } from '../command.ts';
-import { type Context, DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
+import { type Context, DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../context.ts';
 import { UsageError } from '../errors.ts';
-import { type ApiFlags, apiListenOf, declareApi } from '../gateway/flag.ts';
+import { declareApi } from '../gateway/flag.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
+import { declareClusterLimits } from '../up/cluster-limit-flags.ts';
 import { type GivenKeys, keysIn } from '../up/keys.ts';
 import { listenOf } from '../up/listen.ts';
-import { declareLiveness, type LivenessFlags, livenessOf } from '../up/liveness-flags.ts';
-import { mirrorsOf } from '../up/mirrors.ts';
-import {
-  declareNodeLimits,
-  evictionHardOf,
-  imageThresholdsOf,
-  type NodeLimitFlags,
-  nodeIpOf,
-  nodeLimitsOf,
-  reservedFrom,
-} from '../up/node-flags.ts';
+import { declareLiveness } from '../up/liveness-flags.ts';
+import { declareNodeLimits } from '../up/node-flags.ts';
 import { type Plan, placeOf, readPlan } from '../up/place.ts';
 import { Progress } from '../up/progress.ts';
-import { declareProxy, type ProxyFlags, proxyOf } from '../up/proxy-flags.ts';
-import { declareReplicas, replicasOf } from '../up/replicas.ts';
-import { declareRetention, type RetentionFlags, retentionOf } from '../up/retention-flags.ts';
-import { isAlive } from '../up/roles.ts';
+import { declareProxy } from '../up/proxy-flags.ts';
+import { declareRemembered, inheritedLine, mergeFlags, type SavedFlags } from '../up/remembered-flags.ts';
+import { declareReplicas } from '../up/replicas.ts';
+import { declareRetention } from '../up/retention-flags.ts';
+import { isAlive, roleProcesses } from '../up/roles.ts';
 import { commandName, contextWords, nextLines, nodeLine, sayWarnings } from '../up/say.ts';
-import { declareServices, loadBalancerPoolOf, type ServiceFlags, servicesOf } from '../up/service-flags.ts';
+import { declareServices } from '../up/service-flags.ts';
+import { checkRuntime, type SettingFlags, settingsOf } from '../up/settings.ts';
 import { careful } from '../up/signals.ts';
 import { bringUp, type Up } from '../up/start.ts';
 import { declareStore, type StoreFlags } from '../up/store-flags.ts';
 import { runSupervisor } from '../up/supervisor.ts';
-import { takeDown } from '../up/take-down.ts';
+import { stopCluster } from '../up/take-down.ts';
 
-interface UpFlags
-  extends StoreFlags,
-    RetentionFlags,
-    NodeLimitFlags,
-    LivenessFlags,
-    ProxyFlags,
-    ServiceFlags,
-    ApiFlags {
+interface UpFlags extends SettingFlags, StoreFlags {
   readonly detach?: boolean;
   readonly directory?: string;
   readonly node?: string;
-  readonly criSocket?: string;
-  readonly registryMirror?: string[];
-  readonly runtime?: string;
   readonly listen?: string;
   readonly natsKeys?: string;
   readonly syncAlways?: boolean;
-  readonly replicas?: string;
   readonly wait?: string;
   readonly supervise?: boolean;
 }
 
 const LOOK_MS = 300;
 
+const FLAG_GROUPS = [
+  declareRetention,
+  declareStore,
+  declareNodeLimits,
+  declareReplicas,
+  declareClusterLimits,
+  declareLiveness,
+  declareProxy,
+  declareServices,
+  declareApi,
+];
+
+function declare(on: Command): void {
+  for (const declareGroup of FLAG_GROUPS) declareGroup(on);
+  on.option('-d, --detach', 'leave the cluster running in the background')
+    .option('--directory <path>', DIRECTORY_HELP)
+    .option('--node <name>', 'name of the node (default: the name of this machine)')
+    .option('--cri-socket <path>', 'use the container runtime that listens there, with its own network')
+    .option('--registry-mirror <name=url>', 'pull what the registry has from here', several)
+    .option('--runtime <name>', 'containerd (default), or simulated: no real containers, no root')
+    .option('--listen <address[:port]>', 'let other machines join: nats-server listens here, over TLS')
+    .option('--nats-keys <path>', 'begin on the servers of "troupe nats create", with the keys it made')
+    .option('--sync-always', 'each write on disk before it is acknowledged (nats-server 2.10)')
+    .option('--wait <duration>', 'give up when it is not ready after so long', '60s')
+    .addOption(on.createOption('--supervise').hideHelp());
+  declareRemembered(on);
+}
+
 export const command: CommandDefinition<UpFlags> = {
-  declare: (on: Command) =>
-    declareApi(
-      declareServices(
-        declareProxy(declareLiveness(declareReplicas(declareNodeLimits(declareStore(declareRetention(on)))))),
-      ),
-    )
-      .option('-d, --detach', 'leave the cluster running in the background')
-      .option('--directory <path>', 'where everything is kept (default: /var/lib/troupe/<cluster>)')
-      .option('--node <name>', 'name of the node (default: the name of this machine)')
-      .option('--cri-socket <path>', 'use the container runtime that listens there, with its own network')
-      .option('--registry-mirror <name=url>', 'pull what the registry has from here', several)
-      .option('--runtime <name>', 'containerd, or simulated: containers are only acted', 'containerd')
-      .option('--listen <address[:port]>', 'let other machines join: nats-server listens here, over TLS')
-      .option('--nats-keys <path>', 'begin on the servers of "troupe nats create", with the keys it made')
-      .option('--sync-always', 'each write on disk before it is acknowledged (nats-server 2.10)')
-      .option('--wait <duration>', 'give up when it is not ready after so long', '60s')
-      .addOption(on.createOption('--supervise').hideHelp()),
+  declare,
   run: async (session, _args, flags) => {
     const keys = flags.natsKeys === undefined ? undefined : await keysIn(flags.natsKeys);
     const named = session.globals.cluster ?? session.io.env.TROUPE_CLUSTER;
@@ -89,8 +82,10 @@ export const command: CommandDefinition<UpFlags> = {
         `${keys.directory} has the keys of cluster "${keys.cluster}", not "${named}"`,
         'up',
       );
-    const cluster = keys?.cluster ?? named ?? DEFAULT_CLUSTER;
-    const directory = placeOf(flags.directory ?? stateDirectory(cluster, session.io.env)).directory;
+    const chosen = keys?.cluster ?? named;
+    const { directory } = placeOf(
+      flags.directory ?? stateDirectory(chosen ?? DEFAULT_CLUSTER, session.io.env),
+    );
     if (flags.supervise)
       return runSupervisor({
         directory,
@@ -99,7 +94,17 @@ export const command: CommandDefinition<UpFlags> = {
         out: session.io.stderr,
       });
     const progress = new Progress(session.io.stderr, session.clock);
-    const up = await started(session, { directory, cluster, keys, flags, progress });
+    const former = readPlan(placeOf(directory));
+    const cluster = chosen ?? former?.cluster ?? DEFAULT_CLUSTER;
+    const merged = mergeFlags(flags, former);
+    if (merged.inherited.length > 0) progress.say(inheritedLine(merged.inherited));
+    const wasRunning = roleProcesses(directory).length > 0;
+    const up = await started(session, { directory, cluster, keys, ...merged, progress });
+    const changed = [...merged.changed, ...(cluster === former?.cluster ? [] : ['--cluster'])];
+    if (wasRunning && changed.length > 0)
+      sayWarnings(progress, [
+        `not applied to the running cluster: ${changed.join(', ')}. Run "troupe stop" first.`,
+      ]);
     const { env } = session.io;
     const command = commandName(process.argv, process.cwd());
     const context = contextWords(up, stateDirectory(DEFAULT_CLUSTER, env));
@@ -131,6 +136,7 @@ interface Started {
   readonly cluster: string;
   readonly keys: GivenKeys | undefined;
   readonly flags: UpFlags;
+  readonly saved: SavedFlags;
   readonly progress: Progress;
 }
 
@@ -148,64 +154,17 @@ async function started(session: Session, given: Started): Promise<Up> {
   const external = server
     ? { server, user, pass: user ? io.env.TROUPE_PASSWORD : undefined, system: systemUser(io.env) }
     : undefined;
-  const runtime = runtimeOf(flags.runtime);
-  if (runtime === 'containerd' && process.getuid?.() !== 0) {
-    throw new TroupeError('SETUP', 'running containers needs root. Run as root, or try --runtime simulated.');
-  }
   const withinMs = parseDuration(flags.wait ?? '60s');
   if (!withinMs || withinMs <= 0)
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration such as 30s`, 'up');
-  const { node, criSocket, syncAlways } = flags;
+  const { node, syncAlways } = flags;
   const listen = flags.listen === undefined ? undefined : listenOf(flags.listen);
   if (keys && external)
     throw new UsageError('--nats-keys says where the servers are: leave out --server', 'up');
-  const registryMirrors = mirrorsOf(flags.registryMirror ?? []);
-  const nodeIp = nodeIpOf(flags, 'up');
-  const limits = nodeLimitsOf(flags, 'up');
-  const replicas = replicasOf(flags.replicas, 'up');
-  const imageThresholds = imageThresholdsOf(flags, 'up');
-  const evictionHard = evictionHardOf(flags, 'up');
-  const reserved = reservedFrom(flags, 'up');
-  const proxy = proxyOf(flags, 'up');
-  if (runtime === 'containerd') await checkProxy(proxy);
-  const historyRetention = retentionOf(flags, 'up');
-  const liveness = livenessOf(flags, 'up');
-  const services = servicesOf(flags, 'up');
-  const loadBalancerPool = loadBalancerPoolOf(flags, 'up');
-  // A restored store has no plan yet.
-  const fresh = readPlan(placeOf(directory)) === undefined && !existsSync(placeOf(directory).nats);
-  const options = {
-    directory,
-    cluster,
-    node,
-    external,
-    keys,
-    runtime,
-    criSocket,
-    nodeIp,
-    listen,
-    apiListen: apiListenOf(flags, 'up'),
-    syncAlways,
-    replicas,
-    registryMirrors,
-    limits,
-    imageThresholds,
-    evictionHard,
-    reserved,
-    proxy,
-    liveness,
-    historyRetention,
-    services,
-    loadBalancerPool,
-  };
-  try {
-    return await bringUp({ ...options, store: flags, clock, progress, withinMs, signal: io.signal });
-  } catch (error) {
-    // What was never up is of no use to anybody; what was kept from before is.
-    if (!(error instanceof UsageError))
-      await takeDown({ directory, clock, progress, keepData: !fresh, keepVolumes: true });
-    throw error;
-  }
+  const settings = { ...settingsOf(flags, 'up', runtimeOf(flags.runtime)), listen, flags: given.saved };
+  await checkRuntime(settings);
+  const options = { directory, cluster, node, external, keys, syncAlways, settings, store: flags };
+  return bringUp({ ...options, clock, progress, withinMs, signal: io.signal });
 }
 
 function runtimeOf(name: string | undefined): Plan['runtime'] {
@@ -235,7 +194,7 @@ async function foreground(
     progress.say('the supervisor has ended');
     return 1;
   }
-  await takeDown({ directory: up.place.directory, clock, progress, keepData: true, keepVolumes: true });
+  await stopCluster({ directory: up.place.directory, clock, progress });
   progress.say('everything has ended; the data is kept');
   return 0;
 }

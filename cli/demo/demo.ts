@@ -83,7 +83,14 @@ async function begin(directory: string, options: DemoOptions): Promise<Up> {
       `the public registry cannot be reached: images are made from Debian's packages and served at ${url}`,
     );
   }
-  const up = await bringUp({ directory, cluster: 'demo', registryMirrors, clock, progress, signal });
+  const up = await bringUp({
+    directory,
+    cluster: 'demo',
+    settings: { registryMirrors },
+    clock,
+    progress,
+    signal,
+  });
   print(`a cluster is up: nats-server, one host, one node, in ${directory}`);
   print(nodeLine(up.node));
   sayWarnings(progress, up.warnings);

@@ -1,35 +1,21 @@
 // `troupe node join` and `troupe host join`: what they take, and what they say.
 import type { Command } from 'commander';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
-import { checkProxy } from '../../actors/node/agent/network/packet-rules.ts';
-import { TroupeError } from '../../schemas/errors.ts';
 import { several } from '../command.ts';
 import { DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
 import { UsageError } from '../errors.ts';
-import { type ApiFlags, apiListenOf } from '../gateway/flag.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
-import { mirrorsOf } from '../up/mirrors.ts';
-import {
-  evictionHardOf,
-  imageThresholdsOf,
-  type NodeLimitFlags,
-  nodeIpOf,
-  nodeLimitsOf,
-  reservedFrom,
-} from '../up/node-flags.ts';
-import { placeOf, readPlan } from '../up/place.ts';
-import { type ProxyFlags, proxyOf } from '../up/proxy-flags.ts';
+import { placeOf, readPlan, type Settings } from '../up/place.ts';
+import { inheritedLine, mergeFlags } from '../up/remembered-flags.ts';
+import { checkRuntime, type SettingFlags, settingsOf } from '../up/settings.ts';
 import { machineName } from '../up/start.ts';
 import { givenToken, isGiven, type TokenFlags } from './given-token.ts';
-import { type JoinedPlan, startJoined } from './start.ts';
+import { startJoined } from './start.ts';
 
-export interface JoinFlags extends TokenFlags, NodeLimitFlags, ProxyFlags, ApiFlags {
+export interface JoinFlags extends TokenFlags, SettingFlags {
   readonly name?: string;
   readonly directory?: string;
-  readonly criSocket?: string;
-  readonly registryMirror?: string[];
-  readonly runtime?: string;
   readonly wait?: string;
 }
 
@@ -40,7 +26,7 @@ export function declareJoin(on: Command, role: JoinRole): Command {
     .option('--wait <duration>', 'join: give up when it is not ready after so long', '60s');
   if (role === 'host') return on;
   return on
-    .option('--runtime <name>', 'join: containerd, or simulated: containers are only acted', 'containerd')
+    .option('--runtime <name>', 'join: containerd (default), or simulated: no real containers, no root')
     .option('--registry-mirror <name=url>', 'join: pull what the registry has from here', several);
 }
 
@@ -55,23 +41,17 @@ export async function joinFrom(
   const withinMs = parseDuration(flags.wait ?? '60s');
   if (!withinMs || withinMs <= 0)
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration`, role);
-  const runtime = flags.runtime === 'simulated' || role === 'host' ? 'simulated' : 'containerd';
-  if (
-    role === 'node' &&
-    flags.runtime !== undefined &&
-    !['simulated', 'containerd'].includes(flags.runtime)
-  ) {
-    throw new UsageError(`invalid --runtime "${flags.runtime}": use containerd or simulated`, role);
-  }
-  if (runtime === 'containerd' && process.getuid?.() !== 0) {
-    throw new TroupeError('SETUP', 'running containers needs root. Run as root, or try --runtime simulated.');
-  }
-  const plan = joinedPlan(flags, role, runtime);
-  if (runtime === 'containerd') await checkProxy(plan.proxy);
+  // Report a mistyped flag before waiting for a token on standard input.
+  settingsOf(flags, role, runtimeOf(flags, role));
   const token = isGiven(flags, io) ? await givenToken(flags, io, role) : undefined;
   const cluster = token?.cluster ?? session.globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
   const directory = flags.directory ?? stateDirectory(cluster, io.env);
-  const name = flags.name ?? readPlan(placeOf(directory))?.joined?.name ?? ownName(role);
+  const former = readPlan(placeOf(directory));
+  const merged = mergeFlags(flags, former?.joined?.role === role ? former : undefined);
+  if (merged.inherited.length > 0) session.warn(inheritedLine(merged.inherited));
+  const plan = { ...settingsOf(merged.flags, role, runtimeOf(merged.flags, role)), flags: merged.saved };
+  await checkRuntime(plan);
+  const name = flags.name ?? former?.joined?.name ?? ownName(role);
   const started = await startJoined({
     token,
     role,
@@ -85,24 +65,14 @@ export async function joinFrom(
   });
   const how = started.again ? 'runs again in' : 'has joined';
   session.print(`${role} "${name}" ${how} cluster "${started.cluster}"`);
-  session.print(`It runs in the background; troupe down --directory ${directory} takes it off this machine.`);
+  session.print(`It runs in the background; troupe stop --directory ${directory} stops it.`);
   return 0;
 }
 
-/** Throws for what is no value of its flag. */
-export function joinedPlan(flags: JoinFlags, role: JoinRole, runtime: JoinedPlan['runtime']): JoinedPlan {
-  return {
-    runtime,
-    criSocket: flags.criSocket,
-    nodeIp: nodeIpOf(flags, role),
-    registryMirrors: mirrorsOf(flags.registryMirror ?? []),
-    limits: nodeLimitsOf(flags, role),
-    imageThresholds: imageThresholdsOf(flags, role),
-    evictionHard: evictionHardOf(flags, role),
-    reserved: reservedFrom(flags, role),
-    proxy: proxyOf(flags, role),
-    apiListen: apiListenOf(flags, role),
-  };
+function runtimeOf({ runtime = 'containerd' }: JoinFlags, role: JoinRole): Settings['runtime'] {
+  if (role === 'host') return 'simulated';
+  if (runtime === 'containerd' || runtime === 'simulated') return runtime;
+  throw new UsageError(`invalid --runtime "${runtime}": use containerd or simulated`, role);
 }
 
 function ownName(role: JoinRole): string {

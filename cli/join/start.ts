@@ -2,42 +2,28 @@
 // background runs the one part that this machine is to be; then it is waited for until the cluster has it. `down`
 // takes it away.
 
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync } from 'node:fs';
+import { checkNamesAreFree, removeStateFiles } from '../../daemon/state-files.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { loadContext } from '../context.ts';
 import { UsageError } from '../errors.ts';
 import { spawnRole } from '../up/parts.ts';
-import { makePlace, namesOf, type Place, type Plan, placeOf, readPlan, writePlan } from '../up/place.ts';
+import { makePlace, namesOf, type Place, placeOf, readPlan, type Settings, writePlan } from '../up/place.ts';
 import { lastWords } from '../up/ready.ts';
 import { isAlive, SUPERVISE } from '../up/roles.ts';
-import { supervisorOf } from '../up/start.ts';
+import { checkSameRuntime, supervisorOf } from '../up/start.ts';
 import { clusterHears } from './heard.ts';
 import { hasJoined, type JoinOptions, joinCluster } from './join.ts';
 import { joinPreflight } from './preflight.ts';
 import type { JoinToken } from './token-text.ts';
 
-/** What a machine that joins says for itself. */
-export type JoinedPlan = Pick<
-  Plan,
-  | 'runtime'
-  | 'criSocket'
-  | 'nodeIp'
-  | 'registryMirrors'
-  | 'limits'
-  | 'imageThresholds'
-  | 'evictionHard'
-  | 'reserved'
-  | 'proxy'
-  | 'apiListen'
->;
-
 export interface StartJoinedOptions extends Omit<JoinOptions, 'place' | 'token'> {
   /** Not needed where this machine has joined before. */
   readonly token: JoinToken | undefined;
   readonly directory: string;
-  readonly plan: JoinedPlan;
+  readonly plan: Settings;
   readonly withinMs: number;
   /** Told what happens, in a sentence. */
   readonly say: (line: string) => void;
@@ -58,14 +44,15 @@ export async function startJoined(options: StartJoinedOptions): Promise<Started>
     throw new UsageError(`${directory} belongs to ${what}: choose another --directory`, role);
   }
   if (supervisorOf(placeOf(directory).directory) !== undefined) {
-    throw new UsageError(`${role} "${name}" runs already from ${directory}: take it down first`, role);
+    throw new UsageError(`${role} "${name}" runs already from ${directory}: run "troupe stop" first`, role);
   }
+  if (former) checkSameRuntime(directory, options.plan, former);
+  else checkNamesAreFree(directory, { joined: { role } });
   const again = former !== undefined && (await isStillIn(options));
   const place = placeOf(directory);
   if (again) {
     options.say(`${role} "${name}" has joined before: it starts with its credential, as it was`);
-    // The machine may have another by now.
-    if (options.plan.nodeIp) writePlan(place, { ...former, nodeIp: options.plan.nodeIp });
+    writePlan(place, { ...former, ...options.plan });
   } else await joinAnew(options);
   for (const warning of await joinPreflight(place, options.clock)) options.say(`WARNING: ${warning}`);
   await untilHeard(options, place);
@@ -110,7 +97,7 @@ async function joinAnew(options: StartJoinedOptions): Promise<void> {
     await joinCluster({ ...options, token, place });
   } catch (error) {
     // Nothing stays of a machine that was not let in.
-    if (isNew) rmSync(place.directory, { recursive: true, force: true });
+    if (isNew) await removeStateFiles(place.directory, { joined: { role } }, []);
     throw error;
   }
   writePlan(place, {

@@ -30,6 +30,7 @@ export interface HostProcessOptions {
   /** What Services are given from; default: what the cluster has. */
   readonly services?: Partial<ServiceRanges>;
   readonly loadBalancerPool?: string;
+  readonly limits?: Plan['clusterLimits'];
   /** Where the Kubernetes API is served; default: as the plan of the directory says. */
   readonly apiListen?: Plan['apiListen'];
   readonly clock: Clock;
@@ -41,11 +42,11 @@ export interface HostProcessOptions {
 /** Serves until `signal` is aborted. Errors: those of connecting and starting; `SETUP` when another has its name. */
 export async function runHost(options: HostProcessOptions): Promise<void> {
   const { name, contextFile, clock, trace, signal } = options;
-  const { replicas, liveness, historyRetention, services, loadBalancerPool } = options;
+  const { limits, replicas, liveness, historyRetention, services, loadBalancerPool } = options;
   const natsDirectory = options.directory === undefined ? undefined : placeOf(options.directory).nats;
   const own = { asksServers: true, natsDirectory };
   const { world, nats, context } = await connectFrom({ ...options, ...own, name: `host ${name}` });
-  const given = { replicas, liveness, historyRetention, services, loadBalancerPool };
+  const given = { limits, replicas, liveness, historyRetention, services, loadBalancerPool };
   const ending = new AbortController();
   try {
     const host = await startHost({ world, cluster: context.cluster, name, ...given });

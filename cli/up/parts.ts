@@ -10,6 +10,7 @@ import { CheckpointRecorder } from '../../daemon/store/recorder.ts';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { type NatsServer, startNatsServer } from '../../messaging/server/index.ts';
+import { spawnTracked } from '../../messaging/server/tracked-process.ts';
 import type { Place, Plan } from './place.ts';
 import { isAlive, type Role, roleArguments, roleProcesses } from './roles.ts';
 import { StoreWatch } from './store-watch.ts';
@@ -81,12 +82,14 @@ const SECRETS = ['TROUPE_PASSWORD', 'TROUPE_SYSTEM_PASSWORD', 'TROUPE_TOKEN'];
 export function spawnRole(role: Role, words: readonly string[], place: Place): Spawned {
   const log = openLog(place.log(role));
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !SECRETS.includes(name)));
-  const child = spawn(process.execPath, roleArguments(role, place.directory, words), {
-    detached: true,
-    cwd: '/',
-    stdio: ['ignore', log, log],
-    env,
-  });
+  const child = spawnTracked(place.directory, role, (stdin) =>
+    spawn(process.execPath, roleArguments(role, place.directory, words), {
+      detached: true,
+      cwd: '/',
+      stdio: [stdin, log, log],
+      env,
+    }),
+  );
   closeSync(log);
   const exit = new Promise<void>((resolve) => {
     child.once('exit', () => resolve());

@@ -2,7 +2,16 @@
 // from which `down` knows what to take away even when every process is gone. Reads and writes these files;
 // starts and ends nothing.
 
-import { chmodSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Retention } from '../../actors/kernel/store/retention.ts';
 import type { ImageThresholds } from '../../actors/node/agent/images/thresholds.ts';
@@ -12,6 +21,7 @@ import type { Threshold } from '../../actors/node/agent/pressure/thresholds.ts';
 import type { Reserved } from '../../actors/node/agent/reserved.ts';
 import type { LivenessLimits } from '../../actors/node/liveness.ts';
 import type { ServiceRanges } from '../../actors/service/settled.ts';
+import { stateFiles } from '../../daemon/state-files.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { NodeLimits } from './node-flags.ts';
 
@@ -87,9 +97,23 @@ export interface Plan {
   /** What its Services are given from. */
   readonly services?: Partial<ServiceRanges>;
   readonly loadBalancerPool?: string;
+  readonly clusterLimits?: { readonly maxReplicas?: number; readonly maxPods?: number };
+  /** The flags that the next start inherits, as typed; absent in plans of earlier releases. */
+  readonly flags?: Readonly<Record<string, string | boolean | readonly string[]>>;
   /** Of the pod network, and of the pods' control groups. */
   readonly bridge: string;
   readonly cgroupRoot: string;
+}
+
+/** The part of a plan that comes from flags alone. */
+export type Settings = Omit<
+  Plan,
+  'cluster' | 'node' | 'privateServer' | 'servers' | 'joined' | 'syncAlways' | 'bridge' | 'cgroupRoot'
+>;
+
+/** True for a cluster that was started with `--server`. */
+export function usesExternalServer({ privateServer, servers, joined }: Plan): boolean {
+  return !privateServer && !servers && !joined;
 }
 
 /** Names that are this directory's alone, so that several clusters fit on one machine. */
@@ -110,9 +134,7 @@ export function makePlace(directory: string): Place {
   }
   try {
     mkdirSync(place.directory, { recursive: true, mode: 0o700 });
-    chmodSync(place.directory, 0o700);
-    const { uid } = statSync(place.directory);
-    if (uid !== process.getuid?.()) throw new Error('it belongs to somebody else');
+    restrictAccess(place);
   } catch (cause) {
     const why = (cause as Error).message;
     throw new TroupeError('SETUP', `${place.directory} cannot be used: ${why}. Choose another --directory.`, {
@@ -120,6 +142,19 @@ export function makePlace(directory: string): Place {
     });
   }
   return place;
+}
+
+/** A directory that also holds the user's files stays readable; Troupe's files in it are private. */
+function restrictAccess(place: Place): void {
+  const { uid, mode } = statSync(place.directory);
+  if (uid !== process.getuid?.()) throw new Error('it belongs to somebody else');
+  if ((mode & 0o777) === 0o700) return;
+  const isShared = stateFiles(place.directory, readPlan(place) ?? {}).foreign.some(
+    (name) => name !== 'lost+found',
+  );
+  if (isShared && mode & 0o002) throw new Error('it holds other files and every user can write to it');
+  chmodSync(place.directory, isShared ? mode & 0o7755 : 0o700);
+  for (const folder of [place.nats, place.node]) if (existsSync(folder)) chmodSync(folder, 0o700);
 }
 
 export function writePlan(place: Place, plan: Plan): void {

@@ -4,6 +4,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Clock } from '../../messaging/ports.ts';
+import { HAS_PROC, isTrackedAlive, trackedPids } from '../../messaging/server/tracked-process.ts';
 import { ownFile } from '../../messaging/system/index.ts';
 
 /** `up`: the supervisor. `demo`: the mirror of the public registry. */
@@ -33,6 +34,10 @@ export function roleArguments(role: Role, directory: string, more: readonly stri
 
 /** Living processes of the cluster in `directory`; this one is left out. */
 export function roleProcesses(directory: string): RoleProcess[] {
+  if (!HAS_PROC)
+    return ROLES.flatMap((role) => trackedPids(directory, role).map((pid) => ({ role, pid }))).filter(
+      ({ pid }) => pid !== process.pid,
+    );
   const found: RoleProcess[] = [];
   for (const name of readdirSync('/proc')) {
     const pid = Number(name);
@@ -55,6 +60,7 @@ export function roleOf(words: readonly string[], directory: string): Role | unde
 
 /** nats-server started from the directory `nats`, found without its pid file. */
 export function serverProcesses(nats: string): number[] {
+  if (!HAS_PROC) return trackedPids(nats, 'nats-server');
   const configuration = join(nats, 'nats-server.conf');
   return readdirSync('/proc')
     .map(Number)
@@ -75,7 +81,7 @@ export function commandLineOf(pid: number): string[] {
 }
 
 export function isAlive(pid: number): boolean {
-  return commandLineOf(pid).length > 0;
+  return HAS_PROC ? commandLineOf(pid).length > 0 : isTrackedAlive(pid);
 }
 
 export interface EndOptions {

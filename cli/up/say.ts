@@ -41,6 +41,6 @@ export function nextLines(
     `  ${command}${context} get pods -o wide`,
     `  ${command}${context} facts`,
     `  export KUBECONFIG=${kubeconfig}; kubectl get services`,
-    `  ${command} down${directory}`,
+    `  ${command} stop${directory}`,
   ];
 }

@@ -1,7 +1,7 @@
 // Brings a cluster up on this machine: writes the plan, leaves the rest to a supervisor in the background, and
-// waits until the node takes pods. What it started before an error is not taken away: `down` does that, and
-// says so.
+// waits until the node takes pods. A start that fails is rolled back.
 import { hostname } from 'node:os';
+import { checkNamesAreFree } from '../../daemon/state-files.ts';
 import { durabilityLine } from '../../messaging/nats/index.ts';
 import type { Clock, Durability } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
@@ -13,12 +13,22 @@ import { UsageError } from '../errors.ts';
 import { notServedYet, untilServed } from '../gateway/served.ts';
 import { connectFrom } from './connect.ts';
 import { type GivenKeys, takeKeys } from './keys.ts';
-import type { NodeLimits } from './node-flags.ts';
-import { spawnRole } from './parts.ts';
-import { makePlace, namesOf, type Place, type Plan, placeOf, readPlan, writePlan } from './place.ts';
+import { type Spawned, spawnRole } from './parts.ts';
+import {
+  makePlace,
+  namesOf,
+  type Place,
+  type Plan,
+  placeOf,
+  readPlan,
+  type Settings,
+  usesExternalServer,
+  writePlan,
+} from './place.ts';
 import type { Progress } from './progress.ts';
 import { untilReady } from './ready.ts';
 import { isAlive, roleProcesses, SUPERVISE } from './roles.ts';
+import { prepareRollback } from './rollback.ts';
 import { sayWarnings } from './say.ts';
 import { applyStoreFlags, type StoreFlags } from './store-flags.ts';
 
@@ -31,25 +41,8 @@ export interface UpOptions {
   readonly external?: Pick<Context, 'server' | 'user' | 'pass' | 'system'>;
   /** Of a cluster whose nats-servers have machines of their own. */
   readonly keys?: GivenKeys;
-  /** Where the private nats-server is reached by other machines; absent: it is not. */
-  readonly listen?: Plan['listen'];
-  /** Where the Kubernetes API is served to others; absent: it is not. */
-  readonly apiListen?: Plan['apiListen'];
   readonly syncAlways?: boolean;
-  readonly replicas?: number;
-  readonly runtime?: Plan['runtime'];
-  readonly criSocket?: string;
-  readonly nodeIp?: string;
-  readonly registryMirrors?: Readonly<Record<string, string>>;
-  readonly limits?: NodeLimits;
-  readonly imageThresholds?: Plan['imageThresholds'];
-  readonly evictionHard?: Plan['evictionHard'];
-  readonly reserved?: Plan['reserved'];
-  readonly proxy?: Plan['proxy'];
-  readonly liveness?: Plan['liveness'];
-  readonly historyRetention?: Plan['historyRetention'];
-  readonly services?: Plan['services'];
-  readonly loadBalancerPool?: string;
+  readonly settings?: Partial<Settings>;
   readonly store?: StoreFlags;
   readonly clock: Clock;
   readonly progress: Progress;
@@ -80,23 +73,56 @@ export async function bringUp(options: UpOptions): Promise<Up> {
     await applyStoreFlags(options, former, true);
     return arrived(options, former, running, true);
   }
+  const place = placeOf(options.directory);
   const plan = planOf(options, former);
+  checkPlan(place, plan, former);
+  const external = usesExternalServer(plan) ? (options.external ?? (await savedServer(place))) : undefined;
+  sayWarnings(options.progress, await preflight(options.directory, plan, options.clock));
+  makePlace(place.directory);
+  const rollBack = await prepareRollback(options);
+  let supervisor: Spawned | undefined;
+  try {
+    writePlan(place, plan);
+    await applyStoreFlags(options, plan);
+    if (options.keys) await takeKeys(options.keys, place);
+    if (external) await saveContext(place.context, { ...external, cluster: plan.cluster });
+    notServedYet(place);
+    supervisor = spawnRole('up', [SUPERVISE], place);
+    supervisor.release();
+    return await arrived(options, plan, supervisor.pid, false);
+  } catch (error) {
+    await rollBack(supervisor?.pid).catch(({ message }: Error) =>
+      sayWarnings(options.progress, [`the start could not be rolled back: ${message}`]),
+    );
+    throw error;
+  }
+}
+
+function checkPlan({ directory }: Place, plan: Plan, former: Plan | undefined): void {
+  if (former?.joined) {
+    const { role, name } = former.joined;
+    throw new UsageError(
+      `${directory} belongs to ${role} "${name}": start it with "troupe ${role} join"`,
+      role,
+    );
+  }
   if (plan.listen && !plan.privateServer)
     throw new UsageError('--listen is for a private nats-server, and this cluster has others', 'up');
-  sayWarnings(options.progress, await preflight(options.directory, plan, options.clock));
-  const place = makePlace(options.directory);
-  if (former && former.runtime !== plan.runtime) {
-    const how = `${place.directory} belongs to a cluster with the ${former.runtime} runtime`;
-    throw new UsageError(`${how}: take it down first, or choose another --directory`, 'down');
-  }
-  await applyStoreFlags(options, plan);
-  if (options.keys) await takeKeys(options.keys, place);
-  writePlan(place, plan);
-  if (options.external) await saveContext(place.context, { ...options.external, cluster: plan.cluster });
-  notServedYet(place);
-  const supervisor = spawnRole('up', [SUPERVISE], place);
-  supervisor.release();
-  return arrived(options, plan, supervisor.pid, false);
+  if (former) checkSameRuntime(directory, plan, former);
+  else checkNamesAreFree(directory, plan);
+}
+
+/** Errors: a UsageError. */
+export function checkSameRuntime(directory: string, { runtime }: Settings, former: Plan): void {
+  if (runtime === former.runtime) return;
+  const how = `${directory} belongs to a cluster with the ${former.runtime} runtime`;
+  throw new UsageError(`${how}: take it down first, or choose another --directory`, 'down');
+}
+
+async function savedServer(place: Place): Promise<Context> {
+  const context = await loadContext(place.context);
+  if (context) return context;
+  throw new UsageError(`the cluster in ${place.directory} uses your own NATS: pass --server`, 'up');
 }
 
 async function arrived(
@@ -106,7 +132,9 @@ async function arrived(
   already: boolean,
 ): Promise<Up> {
   const place = placeOf(options.directory);
-  const isSupervised = () => supervisor !== undefined && isAlive(supervisor);
+  // The supervisor of a concurrent `up` may have replaced ours.
+  const isSupervised = () =>
+    (supervisor !== undefined && isAlive(supervisor)) || supervisorOf(place.directory) !== undefined;
   const node = await untilReady({ ...options, place, plan, isSupervised });
   const durability = await durabilityOf(place, plan, options);
   const isServed = await untilServed(place, options.clock, options.signal);
@@ -121,27 +149,14 @@ export function planOf(options: PlanOptions, former: Plan | undefined): Plan {
   // Once begun with its keys, it goes on with them.
   const servers = external ? undefined : (keys?.servers ?? former?.servers);
   return {
+    runtime: 'containerd',
+    registryMirrors: {},
+    ...options.settings,
     cluster: options.cluster,
-    node: options.node ?? machineName(),
-    privateServer: !external && !servers,
+    node: options.node ?? former?.node ?? machineName(),
+    privateServer: !external && !servers && !(former && usesExternalServer(former)),
     servers,
-    listen: options.listen,
-    apiListen: options.apiListen,
     syncAlways: options.syncAlways ?? false,
-    replicas: options.replicas,
-    runtime: options.runtime ?? 'containerd',
-    criSocket: options.criSocket,
-    nodeIp: options.nodeIp,
-    registryMirrors: options.registryMirrors ?? {},
-    limits: options.limits,
-    imageThresholds: options.imageThresholds,
-    evictionHard: options.evictionHard,
-    reserved: options.reserved,
-    proxy: options.proxy,
-    liveness: options.liveness,
-    historyRetention: options.historyRetention,
-    services: options.services,
-    loadBalancerPool: options.loadBalancerPool,
     ...namesOf(options.directory),
   };
 }

@@ -3,10 +3,12 @@
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { ipv4Routes, machineFacts, routedCidrs } from '../../actors/node/agent/real-machine.ts';
 import { makePlace } from '../../cli/up/place.ts';
+import { refuseTakenNames } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { overlaps } from '../../schemas/ipv4-range.ts';
 import { needsRoot } from './lab.ts';
+import { labFiles } from './lab-files.ts';
 import { type LabPlan, type LabWishes, labPlan, namespaceOf, placesOf, SWITCH } from './plan.ts';
 import { removeLab } from './removal.ts';
 import { makeSwitch } from './switch.ts';
@@ -19,6 +21,7 @@ export async function foundLab(wishes: Omit<LabWishes, 'taken' | 'box'>, clock: 
   return inTurn(async () => {
     const plan = await decide(wishes);
     try {
+      for (const { name } of plan.machines) makePlace(placesOf(plan.directory).machine(name));
       await makeSwitch(plan);
       return plan;
     } catch (error) {
@@ -37,8 +40,8 @@ async function decide(wishes: Omit<LabWishes, 'taken' | 'box'>): Promise<LabPlan
     const how = `remove it with troupe lab down --name ${plan.name}, or choose another --name`;
     throw new TroupeError('SETUP', `lab "${plan.name}" already exists on this machine: ${how}`);
   }
+  refuseTakenNames(plan.directory, labFiles(plan));
   mkdirSync(plan.directory, { recursive: true, mode: 0o700 });
-  for (const { name } of plan.machines) makePlace(placesOf(plan.directory).machine(name));
   const { plan: path } = placesOf(plan.directory);
   writeFileSync(`${path}.new`, `${JSON.stringify(plan, null, 2)}\n`, { mode: 0o600 });
   renameSync(`${path}.new`, path);

@@ -1,7 +1,5 @@
-// Takes a lab off the box: processes, namespaces, links, mounts, control groups, files. Works from what is
-// there, found by names and command lines, in whatever state it was left and again after it was
-// interrupted.
-import { readdirSync } from 'node:fs';
+// Removes a lab: processes, namespaces, links, mounts, control groups and its own files. Works from whatever
+// state the lab was left in, and can be repeated after an interruption.
 import { rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { removeCniCache } from '../../actors/node/agent/network/cni.ts';
@@ -11,10 +9,12 @@ import { holdsWithin, signalProcess } from '../../actors/node/agent/runtime/proc
 import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
 import { freeDevices } from '../../actors/node/agent/storage/real-images.ts';
 import { namesOf } from '../../cli/up/place.ts';
+import { namesIn, removeIfEmpty } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { readLab } from './lab.ts';
-import { isNamespaceOf, placesOf } from './plan.ts';
+import { labFiles, machineNames } from './lab-files.ts';
+import { isNamespaceOf, type LabPlan, placesOf } from './plan.ts';
 import { machineDirectories, powerOff } from './power.ts';
 import { removeBoxLink } from './switch.ts';
 import { must, namespaces } from './tools.ts';
@@ -51,11 +51,11 @@ async function directoriesOf(name: string): Promise<string[]> {
 async function removeFrom(options: RemovalOptions): Promise<boolean> {
   const { directory, clock } = options;
   // A directory without a plan is none of ours, or has been removed.
-  const isOurs = readLab(directory) !== undefined;
-  if (isOurs) unmarkWhole(directory);
-  const machines = isOurs ? foldersOf(directory) : [];
+  const plan = readLab(directory);
+  if (plan) unmarkWhole(directory);
+  const machines = plan ? machineNames(plan).map(placesOf(directory).machine) : [];
   const running = new Set<string>();
-  let found = isOurs;
+  let found = plan !== undefined;
   // A command that was killed while it made the lab may have left a program that still makes its last piece.
   for (let round = 0; round < ROUNDS; round += 1) {
     const there = await removeMachines(options);
@@ -63,10 +63,13 @@ async function removeFrom(options: RemovalOptions): Promise<boolean> {
     if (there.machines.length + there.spaces.length === 0) break;
     found = true;
   }
-  await unmountAll(directory);
-  await freeDevices(directory);
-  for (const machine of new Set([...machines, ...running])) await removeTraces(machine, clock);
-  if (isOurs) await removeFiles(directory);
+  for (const machine of new Set([...machines, ...running])) {
+    await unmountAll(machine);
+    await removeTraces(machine, clock);
+  }
+  // Includes the loop devices of hostPath block volumes beside the machines' folders.
+  if (plan || running.size > 0) await freeDevices(directory);
+  if (plan) await removeFiles(plan);
   await removeNamespaceFolder();
   return found;
 }
@@ -114,15 +117,14 @@ async function removeTraces(machine: string, clock: Clock): Promise<void> {
 }
 
 /** The plan goes last, so that this can be done again. */
-async function removeFiles(directory: string): Promise<void> {
+async function removeFiles(lab: LabPlan): Promise<void> {
+  const { directory } = lab;
   const { plan } = placesOf(directory);
-  for (const name of namesIn(directory)) {
+  for (const name of labFiles(lab)) {
     if (name !== basename(plan)) await rm(join(directory, name), { recursive: true, force: true });
   }
   await rm(plan, { force: true });
-  await rmdir(directory).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'EBUSY' && error.code !== 'ENOENT') throw error;
-  });
+  await removeIfEmpty(directory);
 }
 
 /** ip(8) makes and mounts it with the first namespace of a box. One that is in use cannot be unmounted. */
@@ -130,17 +132,4 @@ async function removeNamespaceFolder(): Promise<void> {
   if (namesIn(NAMESPACES).length > 0) return;
   await runProgram('umount', [NAMESPACES]);
   await rmdir(NAMESPACES).catch(() => {});
-}
-
-function foldersOf(directory: string): string[] {
-  return namesIn(directory, true).map((name) => join(directory, name));
-}
-
-function namesIn(directory: string, onlyFolders = false): string[] {
-  try {
-    const entries = readdirSync(directory, { withFileTypes: true });
-    return entries.filter((entry) => !onlyFolders || entry.isDirectory()).map(({ name }) => name);
-  } catch {
-    return [];
-  }
 }

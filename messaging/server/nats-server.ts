@@ -27,6 +27,7 @@ import {
 } from './configuration.ts';
 import { storeKey } from './encryption.ts';
 import { eventually, freePort, greeting, isOurs, livingPid, send } from './process.ts';
+import { spawnTracked } from './tracked-process.ts';
 import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
 
 /** JetStream reads its whole store before it answers. */
@@ -263,11 +264,13 @@ class PrivateServer implements NatsServer {
     });
     this.adopted = false;
     const log = openSync(this.#paths.log, 'w', 0o600);
-    const child = spawn(this.#program, ['--config', this.#paths.configuration], {
-      detached: this.#options.detached ?? false,
-      stdio: ['ignore', log, log],
-      env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', ...(key && { TROUPE_STORE_KEY: `"${key}"` }) },
-    });
+    const child = spawnTracked(this.#paths.directory, 'nats-server', (stdin) =>
+      spawn(this.#program, ['--config', this.#paths.configuration], {
+        detached: this.#options.detached ?? false,
+        stdio: [stdin, log, log],
+        env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', ...(key && { TROUPE_STORE_KEY: `"${key}"` }) },
+      }),
+    );
     closeSync(log);
     const life: Life = { child, isOver: false };
     this.#life = life;

@@ -4,6 +4,7 @@ import { connect, createServer } from 'node:net';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Clock } from '../ports.ts';
 import type { Paths } from './configuration.ts';
+import { HAS_PROC, trackedPids } from './tracked-process.ts';
 
 const POLL_MS = 10;
 const PROBE_MS = 500;
@@ -21,6 +22,7 @@ export function livingPid(paths: Paths, program: string): number | undefined {
 
 /** A pid may have been given to another process since: the program and its arguments must be ours. */
 export function isOurs(pid: number, paths: Paths, program: string): boolean {
+  if (!HAS_PROC) return trackedPids(paths.directory, 'nats-server').includes(pid);
   try {
     const executable = readlinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, '');
     const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');

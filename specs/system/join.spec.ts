@@ -37,6 +37,7 @@ beforeAll(async () => {
 }, 120_000);
 
 afterAll(async () => {
+  if (cluster) await rm(path.join(cluster.directory, 'token'), { recursive: true, force: true });
   const left: string[] = [];
   for (const name of await readdir(machines)) {
     const directory = path.join(machines, name);

@@ -1,7 +1,7 @@
 // Volumes on the machines of a lab, with real mounts: which one a claim gets, what one pod writes and the next one reads,
 // on another machine where the volume is shared, what becomes of it all in the end, and that nothing is lost or left although
 // the node's agent is killed after each step from a claim to its mount and back.
-import { mkdir, mkdtemp, readdir, readFile, stat, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { serveVolumes } from '../../examples/nats-volumes.ts';
 import { BINDING_RULES } from '../support/binding-rules.ts';
@@ -41,6 +41,7 @@ beforeAll(async () => {
 }, 120_000);
 
 afterAll(async () => {
+  if (lab) await rm(folder, { recursive: true, force: true });
   expect(await lab?.remove()).toEqual([]);
 }, 60_000);
 

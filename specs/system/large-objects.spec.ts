@@ -1,7 +1,7 @@
 // Secrets and ConfigMaps of 1 MiB on a real cluster, and Events across a restart of the real server.
 import { execFile } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
-import { writeFile } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -17,6 +17,7 @@ beforeAll(async () => {
   cluster = await startRealCluster({ runtime: 'containerd' });
 }, 120_000);
 afterAll(async () => {
+  if (cluster) await rm(path.join(cluster.directory, 'value'), { recursive: true, force: true });
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 

@@ -23,6 +23,8 @@ beforeAll(async () => {
 }, 60_000);
 
 afterAll(async () => {
+  if (cluster)
+    await rm(path.join(cluster.directory, 'node', 'agent', 'seccomp'), { recursive: true, force: true });
   expect(await cluster.remove()).toEqual([]);
 }, 60_000);
 

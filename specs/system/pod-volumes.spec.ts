@@ -27,6 +27,7 @@ beforeAll(async () => {
   await mkdir(hostFolder);
 }, 60_000);
 afterAll(async () => {
+  if (cluster) await rm(hostFolder, { recursive: true, force: true });
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 

@@ -1,6 +1,7 @@
 // Workloads on a real cluster, as a user has them. Three pods of a Deployment behind a Service go over to a new version and
 // back while they are asked all the time, are scaled, and go with what made them. Others are those of the guide.
 import { readFileSync, writeFileSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
 import path from 'node:path';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
@@ -10,6 +11,7 @@ beforeAll(async () => {
   cluster = await startRealCluster({ runtime: 'containerd' });
 }, 60_000);
 afterAll(async () => {
+  if (cluster) await rm(path.join(cluster.directory, 'guide.yaml'), { recursive: true, force: true });
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 

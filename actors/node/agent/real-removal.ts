@@ -37,6 +37,7 @@ export interface RealNodePlace {
 
 export interface RemovalOptions extends RealNodePlace {
   readonly clock: Clock;
+  readonly keepImages?: boolean;
   readonly log?: (line: string) => void;
 }
 
@@ -52,13 +53,13 @@ export function realNodePaths(directory: string) {
   };
 }
 
-/** Idempotent. What the agent keeps stays, with what persistent volumes hold; containers, images and addresses go. */
+/** Idempotent. What the agent keeps stays, with what persistent volumes hold; containers and addresses go. */
 export async function removeRealNode(options: RemovalOptions): Promise<void> {
   const { directory, bridge, cgroupRoot, criSocket, clock, log } = options;
   const paths = realNodePaths(directory);
   await endContainers(options);
   if (criSocket === undefined) {
-    await removeContainerd(paths.containerd, { clock, cgroupRoot, log });
+    await removeContainerd(paths.containerd, { clock, cgroupRoot, log, keepImages: options.keepImages });
     await removePodNetwork({ directory: paths.cni, bridge });
     await removeMounts(options);
     return;

@@ -1,7 +1,14 @@
 import { chmod, mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { chooseContext, contextPath, loadContext, removeContext, saveContext } from '../../../cli/context.ts';
+import {
+  chooseContext,
+  contextPath,
+  loadContext,
+  removeContext,
+  saveContext,
+  stateDirectory,
+} from '../../../cli/context.ts';
 
 let root: string;
 beforeEach(async () => {
@@ -100,4 +107,9 @@ describe('the cluster a command is meant for', () => {
       message: 'stat /no/where: no such file or directory',
     });
   });
+});
+
+test('without root the state directory is in the home directory', () => {
+  expect(stateDirectory('a', { HOME: '/home/a' }, 1234)).toBe('/home/a/.local/state/troupe/a');
+  expect(stateDirectory('a', { HOME: '/root' }, 0)).toBe('/var/lib/troupe/a');
 });

@@ -1,12 +1,12 @@
 // The address that a node is given where it is started: one that its machine has, and what the node says that it has.
 import { machineFacts } from '../../../actors/node/agent/real-machine.ts';
-import { joinedPlan } from '../../../cli/join/command.ts';
 import { nodeIpOf } from '../../../cli/up/node-flags.ts';
+import { settingsOf } from '../../../cli/up/settings.ts';
 
 test('an address of the machine is taken, and kept by one that joins', async () => {
   const { address: nodeIp } = await machineFacts();
   expect(nodeIpOf({ nodeIp }, 'up')).toBe(nodeIp);
-  expect(joinedPlan({ nodeIp }, 'node', 'containerd')).toMatchObject({ nodeIp });
+  expect(settingsOf({ nodeIp }, 'node', 'containerd')).toMatchObject({ nodeIp });
   expect(await machineFacts(nodeIp)).toMatchObject({ address: nodeIp });
   expect(nodeIpOf({}, 'up')).toBeUndefined();
 });

@@ -1,6 +1,7 @@
 // What leads the packets of Services, as flags of `up`, `node` and `node join`.
-import { joinedPlan } from '../../../cli/join/command.ts';
+
 import { proxyOf } from '../../../cli/up/proxy-flags.ts';
+import { settingsOf } from '../../../cli/up/settings.ts';
 
 test.each([
   [{}, undefined],
@@ -33,7 +34,7 @@ test.each([
 
 test('a machine that joins keeps all that is said of its node', () => {
   const flags = { systemReserved: 'cpu=200m', evictionHard: 'memory.available<1Gi', ipvsScheduler: 'lc' };
-  expect(joinedPlan(flags, 'node', 'containerd')).toMatchObject({
+  expect(settingsOf(flags, 'node', 'containerd')).toMatchObject({
     reserved: { cpuMillis: 200 },
     evictionHard: expect.arrayContaining([{ signal: 'memory.available', amount: 1024 ** 3 }]),
     proxy: { scheduler: 'lc' },

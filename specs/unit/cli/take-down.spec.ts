@@ -1,53 +1,137 @@
-// What `troupe down` leaves: nothing, but what persistent volumes hold, until that is asked for.
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { Progress } from '../../../cli/up/progress.ts';
-import { takeDown } from '../../../cli/up/take-down.ts';
+// What `stop` and `down` remove from a state directory, and which directories `up` and `join` refuse.
+import * as fs from 'node:fs';
+import { dirname, join } from 'node:path';
+import { run } from '../../../cli/run.ts';
+import type { CliWorld } from '../../../cli/session.ts';
+import { makePlace } from '../../../cli/up/place.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
-let root: string;
 let directory: string;
-let said: string;
 beforeEach(() => {
-  root = mkdtempSync(join(tmpdir(), 'troupe-down-'));
-  directory = join(root, 'dev');
-  mkdirSync(join(directory, 'node/persistent/local-path'), { recursive: true });
-  mkdirSync(join(directory, 'node/agent'));
-  writeFileSync(join(directory, 'host.log'), 'x');
-  writeFileSync(
-    join(directory, 'up.json'),
-    JSON.stringify({ cluster: 'dev', bridge: 'none', runtime: 'simulated' }),
-  );
-  said = '';
+  directory = fs.mkdtempSync('/tmp/troupe-down-');
 });
-afterEach(() => rmSync(root, { recursive: true }));
+afterEach(() => fs.rmSync(directory, { recursive: true, force: true }));
 
-const down = (keepVolumes: boolean) => {
-  const write = (text: string | Uint8Array) => {
-    said += String(text);
-  };
-  const progress = new Progress({ write, drained: async () => {}, isTty: false }, systemClock());
-  return takeDown({ directory, clock: systemClock(), progress, keepData: false, keepVolumes });
-};
+const VOLUME = 'node/persistent/local-path/pvc-1/file';
+const OWN = [
+  'host.log',
+  'up.log.1',
+  'nats/nats-server.log.2026.01.02.03.04.05.6',
+  'api.port.12.new',
+  'nats/jetstream/a',
+  'nats/host-a.creds',
+  'node/agent/a',
+];
+
+function write(...names: string[]): void {
+  for (const name of names) {
+    fs.mkdirSync(dirname(join(directory, name)), { recursive: true });
+    fs.writeFileSync(join(directory, name), name);
+  }
+}
+
+function writePlan(more: object = { privateServer: true }): void {
+  const plan = { cluster: 'dev', bridge: 'none', runtime: 'simulated', ...more };
+  fs.writeFileSync(join(directory, 'up.json'), JSON.stringify(plan));
+}
+
+const files = () =>
+  fs
+    .readdirSync(directory, { recursive: true, encoding: 'utf8' })
+    .filter((name) => fs.statSync(join(directory, name)).isFile())
+    .sort();
+
+/** With `typed`, the command runs on a terminal. */
+async function troupe(line: string, typed?: string): Promise<string> {
+  const printed: string[] = [];
+  const isTty = typed !== undefined;
+  const output = { isTty, write: (text: string) => printed.push(text) };
+  const stdin = { isTty, read: () => (typed ? [Buffer.from(typed)] : []) };
+  const io = { stdin, stdout: output, stderr: output, env: {}, signal: new AbortController().signal };
+  const code = await run([...line.split(' '), '--directory', directory], {
+    io,
+    clock: systemClock(),
+  } as unknown as CliWorld);
+  return `${printed.join('')}exit ${code}`;
+}
 
 test('nothing is left of a cluster without persistent volumes', async () => {
-  expect(await down(true)).toBe(true);
-  expect(existsSync(directory)).toBe(false);
-  expect(await down(true)).toBe(false);
+  writePlan();
+  write(...OWN);
+  expect(await troupe('down')).toBe(
+    `erased from ${directory}: the store with all objects, credentials, settings, logs\ncluster "dev" is down\nexit 0`,
+  );
+  expect(fs.existsSync(directory)).toBe(false);
+  expect(await troupe('down')).toBe('cluster "dev" is not up\nexit 0');
 });
 
-test('what a persistent volume holds stays until it is asked for', async () => {
-  const data = join(directory, 'node/persistent/local-path/pvc-1/file');
-  mkdirSync(join(data, '..'));
-  writeFileSync(data, 'kept');
-  expect(await down(true)).toBe(true);
-  expect(readdirSync(directory)).toEqual(['node']);
-  expect(readdirSync(join(directory, 'node'))).toEqual(['persistent']);
-  expect(existsSync(data)).toBe(true);
-  expect(said).toContain('what 1 persistent volume held is kept in');
-  expect(await down(true)).toBe(false);
-  expect(existsSync(data)).toBe(true);
-  expect(await down(false)).toBe(true);
-  expect(existsSync(directory)).toBe(false);
+test('persistent volumes stay until --volumes is given', async () => {
+  writePlan();
+  write(...OWN, VOLUME);
+  expect(await troupe('down')).toContain('kept 1 persistent volume in');
+  expect(await troupe('down')).toContain('is not up');
+  expect(files()).toEqual([VOLUME]);
+  expect(await troupe('down --volumes')).toContain(`erased from ${directory}: 1 persistent volume\n`);
+  expect(fs.existsSync(directory)).toBe(false);
+});
+
+test("the user's files stay, also inside Troupe's folders", async () => {
+  const mine = [
+    '.git/HEAD',
+    'app.log',
+    'nats/my.creds',
+    'node.creds',
+    'node/agent/seccomp/a',
+    'node/index.js',
+  ];
+  writePlan();
+  write(...OWN, ...mine, VOLUME);
+  expect(await troupe('down')).toContain('kept files that Troupe did not create: .git, app.log');
+  write('up.log');
+  await troupe('down --volumes');
+  expect(files()).toEqual([...mine, 'up.log']);
+});
+
+test('a kubeconfig that was copied to a joined node stays', async () => {
+  writePlan({ joined: { role: 'node', name: 'n2' } });
+  write('kubeconfig', 'node.creds', 'context.json');
+  await troupe('down');
+  expect(files()).toEqual(['kubeconfig']);
+});
+
+test.each([
+  ['down', 'n\n', true, 1],
+  ['down', '\n', true, 1],
+  ['down', '', true, 1],
+  ['down', 'Y\n', false, 0],
+  ['down --yes', '', false, 0],
+  ['down --keep-data', '', true, 0],
+  ['stop', '', true, 0],
+])('on a terminal, %s with the answer %j keeps the data: %s', async (line, typed, isKept, code) => {
+  writePlan();
+  write(...OWN);
+  expect(await troupe(line, typed)).toContain(`exit ${code}`);
+  expect(OWN.filter((name) => fs.existsSync(join(directory, name)))).toEqual(isKept ? OWN : []);
+});
+
+test.each([
+  ['up', 'kubeconfig'],
+  ['up', 'nats'],
+  ['up', 'nats/nats-server.conf'],
+  ['up', 'node/volumes/a'],
+  ['node join', 'context.json'],
+])('%s refuses a directory with a foreign %s', async (line, name) => {
+  write(name);
+  expect(await troupe(`${line} --runtime simulated`)).toContain('has files that Troupe would overwrite');
+  await troupe('down --volumes');
+  expect(files()).toEqual([name]);
+});
+
+test('a directory with other files stays readable, and is refused if everyone can write to it', () => {
+  write('index.html');
+  fs.chmodSync(directory, 0o755);
+  makePlace(directory);
+  expect(fs.statSync(directory).mode & 0o777).toBe(0o755);
+  fs.chmodSync(directory, 0o777);
+  expect(() => makePlace(directory)).toThrow('every user can write to it');
 });

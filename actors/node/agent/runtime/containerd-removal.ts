@@ -21,6 +21,8 @@ export interface RemovalOptions {
   readonly clock: Clock;
   /** The control group below which the node's pods have theirs, when it is the node's own. */
   readonly cgroupRoot?: string;
+  /** Keep containerd's root directory, which holds the images. */
+  readonly keepImages?: boolean;
   readonly log?: (line: string) => void;
 }
 
@@ -40,7 +42,10 @@ export async function removeContainerd(directory: string, options: RemovalOption
       return (await cgroupFolders(group)).length === 0;
     });
   }
-  await rm(paths.directory, { recursive: true, force: true });
+  const entries = options.keepImages ? await readdir(paths.directory).catch(() => []) : ['.'];
+  for (const entry of entries.map((name) => path.join(paths.directory, name))) {
+    if (entry !== paths.root) await rm(entry, { recursive: true, force: true });
+  }
   if (!(await isMountedSomewhere(SHIM_FOLDER))) await rmdir(SHIM_FOLDER).catch(() => {});
 }
 

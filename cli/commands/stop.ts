@@ -1,0 +1,23 @@
+// `troupe stop`: terminates the cluster's processes and containers on this machine and keeps its data.
+import type { Command } from 'commander';
+import type { CommandDefinition } from '../command.ts';
+import { DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../context.ts';
+import { placeOf, readPlan } from '../up/place.ts';
+import { Progress } from '../up/progress.ts';
+import { stopCluster } from '../up/take-down.ts';
+
+export const command: CommandDefinition<{ readonly directory?: string }> = {
+  declare: (on: Command) => on.option('--directory <path>', DIRECTORY_HELP),
+  run: async (session, _args, flags) => {
+    const { io, clock, globals } = session;
+    const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
+    const place = placeOf(flags.directory ?? stateDirectory(cluster, io.env));
+    const { directory } = place;
+    const plan = readPlan(place);
+    if (!(await stopCluster({ directory, clock, progress: new Progress(io.stderr, clock) })))
+      return session.print(`cluster "${cluster}" is not up`);
+    session.print(`cluster "${plan?.cluster ?? cluster}" is stopped on this machine; its data is kept`);
+    const start = plan?.joined ? `${plan.joined.role} join` : 'up --detach';
+    if (plan) session.print(`Start it again with: troupe ${start} --directory ${directory}`);
+  },
+};

@@ -1,0 +1,53 @@
+// Recovers the flags from a plan that was written before plans stored them. New flags need no entry here.
+import type { Plan } from './place.ts';
+
+export function legacyFlags(plan: Plan): NonNullable<Plan['flags']> {
+  const { limits, liveness, services, imageThresholds, proxy } = plan;
+  const mirrors = Object.entries(plan.registryMirrors ?? {}).map(([name, url]) => `${name}=${url}`);
+  const values = {
+    node: plan.joined ? undefined : plan.node,
+    runtime: plan.joined?.role === 'host' ? undefined : plan.runtime,
+    listen: addressText(plan.listen),
+    apiListen: addressText(plan.apiListen),
+    syncAlways: plan.syncAlways || undefined,
+    replicas: plan.replicas,
+    criSocket: plan.criSocket,
+    nodeIp: plan.nodeIp,
+    registryMirror: mirrors.length > 0 ? mirrors : undefined,
+    containerLogMaxSize: limits?.logFileBytes,
+    containerLogMaxFiles: limits?.logFiles,
+    podMaxPids: limits?.podProcesses,
+    evictionPressureTransitionPeriod: withUnit(limits?.pressureTransitionMs, 'ms'),
+    imageGcHighThreshold: imageThresholds?.highPercent,
+    imageGcLowThreshold: imageThresholds?.lowPercent,
+    evictionHard: plan.evictionHard?.map((one) => `${one.signal}<${one.amount ?? `${one.percent}%`}`).join(),
+    // The plan has only the sum of --system-reserved and --kube-reserved.
+    systemReserved: plan.reserved && reservedText(plan.reserved),
+    proxyMode: proxy?.mode,
+    ipvsScheduler: proxy?.scheduler,
+    nodeMonitorGracePeriod: withUnit(liveness?.silentMs, 'ms'),
+    nodeEvictionRate: liveness?.evictEveryMs && 1_000 / liveness.evictEveryMs,
+    serviceClusterIpRange: services?.network,
+    serviceNodePortRange: services?.nodePorts,
+    loadBalancerPool: plan.loadBalancerPool,
+  };
+  return Object.fromEntries(
+    Object.entries(values).flatMap(([name, value]) =>
+      value === undefined ? [] : [[name, typeof value === 'number' ? String(value) : value]],
+    ),
+  );
+}
+
+function withUnit(amount: number | undefined, unit: string): string | undefined {
+  return amount === undefined ? undefined : `${amount}${unit}`;
+}
+
+function addressText(listen: Plan['listen']): string | undefined {
+  if (listen?.port === undefined) return listen?.address;
+  return `${listen.address.includes(':') ? `[${listen.address}]` : listen.address}:${listen.port}`;
+}
+
+function reservedText(reserved: NonNullable<Plan['reserved']>): string {
+  const { cpuMillis = 0, memoryBytes = 0, storageBytes = 0, processes = 0 } = reserved;
+  return `cpu=${cpuMillis}m,memory=${memoryBytes},ephemeral-storage=${storageBytes},pid=${processes}`;
+}

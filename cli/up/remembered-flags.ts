@@ -1,0 +1,68 @@
+// `up` and `join` store their flags in the plan, as typed, and use them as defaults at the next start. Every
+// declared flag is remembered unless it is in ONE_SHOT. A remembered flag must have no commander default.
+import { type Command, Option } from 'commander';
+import { several } from '../command.ts';
+import { UsageError } from '../errors.ts';
+import { legacyFlags } from './legacy-flags.ts';
+import type { Plan } from './place.ts';
+
+export type SavedFlags = NonNullable<Plan['flags']>;
+
+export interface ForgetFlags {
+  readonly forget?: readonly string[];
+}
+
+const ONE_SHOT: ReadonlySet<string> = new Set([
+  ...['acceptDataLoss', 'detach', 'directory', 'drain', 'forget', 'supervise', 'wait'],
+  // Secrets stay out of the plan.
+  ...['token', 'tokenFile'],
+  // Their effect is stored elsewhere in the directory.
+  ...['encryptionKeyFile', 'name', 'natsKeys'],
+]);
+
+/** Call after all other flags are declared. Adds `--forget`, and `--no-NAME` for each remembered boolean. */
+export function declareRemembered(on: Command): Command {
+  const remembered = on.options.filter((option) => !ONE_SHOT.has(option.attributeName()));
+  for (const option of remembered) {
+    if (option.isBoolean()) on.option(`--no-${option.name()}`, `turn off a remembered ${option.long}`);
+  }
+  const collect = (text: string, before: string[] | undefined) => {
+    const option = remembered.find((one) => one.name() === text.replace(/^--/, ''));
+    if (!option) throw new UsageError(`invalid --forget "${text}": not a remembered flag`, on.name());
+    return several(option.attributeName(), before);
+  };
+  const about = 'reset a remembered flag to its default; may be repeated';
+  return on.addOption(new Option('--forget <flag>', about).argParser(collect));
+}
+
+export interface MergedFlags<Flags> {
+  /** The given flags over the remembered ones. */
+  readonly flags: Flags;
+  /** For the new plan. */
+  readonly saved: SavedFlags;
+  /** Names of the remembered flags that were not given again, such as `--sync-always`. */
+  readonly inherited: readonly string[];
+  /** Names of the flags whose value differs from the former plan's. */
+  readonly changed: readonly string[];
+}
+
+export function mergeFlags<Flags extends ForgetFlags>(given: Flags, former?: Plan): MergedFlags<Flags> {
+  const before = former ? (former.flags ?? legacyFlags(former)) : {};
+  const kept = Object.entries(before).filter(([name]) => !(name in given || given.forget?.includes(name)));
+  const flags = { ...Object.fromEntries(kept), ...given };
+  const saved = Object.fromEntries(
+    Object.entries<unknown>(flags).filter(([name, value]) => !ONE_SHOT.has(name) && value !== false),
+  ) as SavedFlags;
+  const changed = Object.keys({ ...before, ...saved }).filter(
+    (name) => JSON.stringify(before[name]) !== JSON.stringify(saved[name]),
+  );
+  return { flags, saved, inherited: kept.map(([name]) => flagName(name)), changed: changed.map(flagName) };
+}
+
+export function inheritedLine(names: readonly string[]): string {
+  return `using remembered flags: ${names.join(', ')} (reset one with --forget FLAG)`;
+}
+
+function flagName(attribute: string): string {
+  return `--${attribute.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)}`;
+}

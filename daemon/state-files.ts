@@ -1,0 +1,143 @@
+// The files that Troupe creates in a state directory. Only these are ever removed, and a cluster is not created
+// where one of the names is taken. A fixed list, unlike a manifest, also covers directories of earlier releases.
+import { existsSync, lstatSync, readdirSync, statSync } from 'node:fs';
+import { rm, rmdir } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
+import { TroupeError } from '../schemas/errors.ts';
+
+/** The part of a plan that decides which files a machine has. */
+export interface Membership {
+  readonly joined?: { readonly role: 'host' | 'node' };
+}
+
+/** Matches the space-separated names (`*` is a wildcard) and the temporary files of their atomic writes. */
+export function fileNames(...lists: readonly string[]): RegExp {
+  const names = lists.join(' ').replaceAll('.', '\\.').replaceAll('*', '[^/]+').replaceAll(' ', '|');
+  return new RegExp(`^(${names})((\\.\\d+)?\\.new)?$`);
+}
+
+const inside = (folder: string, names: string): string => names.replace(/\S+/g, `${folder}/$&`);
+const processFiles = (name: string): string => `${name}.log ${name}.log.1 .${name}.*.alive`;
+
+/** Users may have files in these too, so they are removed entry by entry. Parents come first. */
+const SHARED_FOLDERS = ['nats', 'node', 'node/agent'];
+const USER_PROFILES = 'node/agent/seccomp';
+const VOLUMES = 'node/persistent';
+const PLAN = 'up.json';
+
+const SUPERVISOR = fileNames(PLAN, 'context.json', processFiles('up'));
+const HOST = fileNames('host-context.json kubeconfig api.port api.key', processFiles('host'));
+const NODE = fileNames('node-context.json', processFiles('node'));
+const AGENT = fileNames('node.ready', inside('node', 'agent/* containerd cni volumes'));
+const STORAGE = fileNames(VOLUMES, 'node/plugins_registry');
+const DEMO = fileNames('mirrors.json registry-*', processFiles('demo'));
+const STORE = fileNames(
+  inside('nats', `nats-server.conf nats-server.pid nats-server.log.* ${processFiles('nats-server')}`),
+  inside('nats', 'access.json trust.json issued.json accounts ca.crt ca.key server.crt server.key'),
+  inside('nats', 'admin.creds system.creds host-*.creds node-*.creds'),
+  inside('nats', 'jetstream checkpoint.json checked encryption.json pending.backup unreadable-*'),
+);
+const credentialFiles = (role: string): RegExp =>
+  fileNames(
+    `context.json ${role}.creds ${role}.nk ${role}-token.creds${role === 'host' ? ' system.creds' : ''}`,
+  );
+
+function plannedFiles({ joined }: Membership): RegExp[] {
+  const byRole = { host: [HOST, STORE], node: [NODE, AGENT, STORAGE] };
+  if (joined) return [SUPERVISOR, credentialFiles(joined.role), ...byRole[joined.role]];
+  return [SUPERVISOR, ...byRole.host, ...byRole.node];
+}
+
+/** What exists without a plan: kept volumes, a restored store, the files of a foreground host or node. */
+function recognizedFiles(directory: string): RegExp[] {
+  const has = (...names: string[]) => names.some((name) => existsSync(join(directory, name)));
+  const found = [STORAGE];
+  if (has('nats/trust.json', 'nats/access.json', 'nats/pending.backup')) found.push(STORE);
+  if (has('node.ready')) found.push(AGENT);
+  if (has('api.port')) found.push(fileNames('kubeconfig api.port api.key'));
+  if (basename(directory).startsWith('troupe-demo-')) found.push(DEMO);
+  for (const role of ['host', 'node']) {
+    if (has(`${role}.nk`)) found.push(fileNames(`${role}.nk ${role}-token.creds`));
+    if (has(`${role}.creds`) && has(role === 'node' ? 'node.ready' : 'nats/trust.json'))
+      found.push(credentialFiles(role));
+  }
+  return found;
+}
+
+export function namesIn(directory: string): string[] {
+  return isFolder(directory) ? readdirSync(directory).sort() : [];
+}
+
+function isFolder(path: string): boolean {
+  return existsSync(path) && statSync(path).isDirectory();
+}
+
+/** Relative paths, with the shared folders expanded. */
+function entriesOf(directory: string, folder = ''): string[] {
+  return namesIn(join(directory, folder)).flatMap((name) => {
+    const path = join(folder, name);
+    return SHARED_FOLDERS.includes(path) && isFolder(join(directory, path))
+      ? entriesOf(directory, path)
+      : path;
+  });
+}
+
+function matches(path: string, patterns: readonly RegExp[]): boolean {
+  return path !== USER_PROFILES && patterns.some((pattern) => pattern.test(path));
+}
+
+/** Relative paths of the files that Troupe created, and of all others. */
+export function stateFiles(directory: string, plan?: Membership): { own: string[]; foreign: string[] } {
+  const patterns = [...recognizedFiles(directory), ...(plan ? plannedFiles(plan) : [])];
+  const entries = entriesOf(directory);
+  return {
+    own: entries.filter((path) => matches(path, patterns)),
+    foreign: entries.filter((path) => !matches(path, patterns)),
+  };
+}
+
+/** Call before the first plan is written. Errors: `SETUP` if a user's file has a name that the plan needs. */
+export function checkNamesAreFree(directory: string, plan: Membership): void {
+  const needed = plannedFiles(plan);
+  const taken = stateFiles(directory)
+    .foreign.filter((path) => SHARED_FOLDERS.includes(path) || matches(path, needed))
+    .filter((path) => dirname(path) === '.' || !isEmptyTree(join(directory, path)));
+  refuseTakenNames(directory, taken);
+}
+
+/** Such as a disk that was mounted for the store or the images. */
+function isEmptyTree(path: string): boolean {
+  return (
+    lstatSync(path).isDirectory() &&
+    namesIn(path).every((name) => name === 'lost+found' || isEmptyTree(join(path, name)))
+  );
+}
+
+export function refuseTakenNames(directory: string, taken: readonly string[]): void {
+  if (taken.length === 0) return;
+  throw new TroupeError(
+    'SETUP',
+    `${directory} has files that Troupe would overwrite: ${taken.join(', ')}. ` +
+      'Move them, or choose another --directory.',
+  );
+}
+
+/** Removes Troupe's files except `kept`, then empty folders. The plan goes last, so that this can be repeated. */
+export async function removeStateFiles(
+  directory: string,
+  plan: Membership | undefined,
+  kept: readonly string[],
+): Promise<void> {
+  const paths = stateFiles(directory, plan).own.filter((path) => !kept.includes(path));
+  paths.sort((left, right) => Number(left === PLAN) - Number(right === PLAN));
+  for (const path of paths) await rm(join(directory, path), { recursive: true, force: true });
+  for (const folder of [...SHARED_FOLDERS.toReversed(), '']) await removeIfEmpty(join(directory, folder));
+}
+
+/** Mount points, links and folders in a parent that is not writable stay. */
+export async function removeIfEmpty(directory: string): Promise<void> {
+  if (!isFolder(directory) || lstatSync(directory).isSymbolicLink()) return;
+  await rmdir(directory).catch((error: NodeJS.ErrnoException) => {
+    if (!['ENOTEMPTY', 'EBUSY', 'ENOENT', 'EACCES', 'EPERM'].includes(error.code ?? '')) throw error;
+  });
+}

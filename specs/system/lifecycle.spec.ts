@@ -1,0 +1,161 @@
+// Starting, stopping and erasing clusters in directories that also hold the user's files.
+import * as fs from 'node:fs';
+import { join } from 'node:path';
+import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { placeOf, readPlan } from '../../cli/up/place.ts';
+import { roleProcesses } from '../../cli/up/roles.ts';
+import { startNatsServer } from '../../messaging/server/index.ts';
+import { busybox, leftovers, startRealCluster, troupe, until } from '../support/real-cluster.ts';
+
+jest.setTimeout(180_000);
+let directory: string;
+beforeEach(() => {
+  directory = fs.mkdtempSync('/tmp/troupe-life-');
+  fs.writeFileSync(join(directory, 'notes'), 'mine');
+});
+afterEach(async () => {
+  await run('down');
+  const left = [fs.readdirSync(directory), await leftovers(directory)];
+  fs.rmSync(directory, { recursive: true });
+  expect(left).toEqual([['notes'], [`directory ${directory}`]]);
+});
+
+async function run(line: string, code = 0, env = {}): Promise<string> {
+  const result = await troupe([...line.split(' '), '--directory', directory], undefined, env);
+  if (result.code !== code) throw new Error(`${line}: ${JSON.stringify(result)}`);
+  return result.stdout + result.stderr;
+}
+
+const client = (line: string) => troupe(['--context-file', placeOf(directory).context, ...line.split(' ')]);
+
+test('a failed or interrupted first start removes only its own files', async () => {
+  expect(await run('up -d --runtime simulated --wait 1ms', 1)).toContain('not ready within');
+  expect(fs.readdirSync(directory)).toEqual(['notes']);
+  const interrupted = await troupe(['up', '--runtime', 'simulated', '--directory', directory], (kill) => {
+    void until('the supervisor runs', () => roleProcesses(directory)[0]).then(() => kill('SIGINT'));
+  });
+  expect([interrupted.code, fs.readdirSync(directory)]).toEqual([130, ['notes']]);
+});
+
+test('a second up leaves the cluster running, and flags and objects survive stop', async () => {
+  expect(await run('up -d --runtime simulated --cluster a --node b --max-replicas 3')).toContain(
+    ' stop --directory',
+  );
+  await client('create configmap kept');
+  const [plan, processes] = [readPlan(placeOf(directory)), roleProcesses(directory)];
+  expect(await run('up -d --node c')).toContain('not applied to the running cluster: --node.');
+  fs.rmSync(placeOf(directory).ready);
+  await run('up -d --wait 1ms', 1);
+  expect(roleProcesses(directory)).toEqual(processes);
+  process.kill(processes.find(({ role }) => role === 'up')!.pid, 'SIGKILL');
+  await run('up -d --wait 1ms', 1);
+  expect(roleProcesses(directory)).toEqual(
+    expect.arrayContaining(processes.filter(({ role }) => role !== 'up')),
+  );
+  await run('stop');
+  await run('up -d --node c --wait 1ms', 1);
+  expect(await leftovers(directory)).toEqual([`directory ${directory}`]);
+  await run('up -d');
+  expect(readPlan(placeOf(directory))).toEqual(plan);
+  expect((await client('get configmap kept -o name')).stdout).toBe('configmap/kept\n');
+  expect((await client('create deployment web --image a --replicas 4')).stderr).toContain('spec.replicas');
+});
+
+test("the user's NATS server is remembered", async () => {
+  const store = fs.mkdtempSync('/tmp/troupe-nats-');
+  const server = await startNatsServer({ directory: store });
+  try {
+    const { user, pass } = server.credentials;
+    await run(`up -d --runtime simulated --server ${server.url} --user ${user}`, 0, {
+      TROUPE_PASSWORD: pass,
+    });
+    await client('create configmap kept');
+    await run('stop');
+    await run('up -d');
+    expect((await client('get configmap kept -o name')).stdout).toBe('configmap/kept\n');
+    await run('stop');
+  } finally {
+    await server.stop();
+    fs.rmSync(store, { recursive: true });
+  }
+});
+
+test('a joined node remembers its flags', async () => {
+  const cluster = await startRealCluster({ runtime: 'simulated' });
+  try {
+    const { stdout } = await cluster.troupe('token', 'create', '--directory', cluster.directory);
+    await run('node join --name n2 --runtime simulated --pod-max-pids 9', 0, { TROUPE_TOKEN: stdout.trim() });
+    await run('stop');
+    expect(await run('up -d', 1)).toContain('start it with "troupe node join"');
+    await run('node join --container-log-max-files 3');
+    expect(readPlan(placeOf(directory))?.limits).toEqual({ podProcesses: 9, logFiles: 3 });
+    await run('stop');
+  } finally {
+    expect(await cluster.remove()).toEqual([]);
+  }
+});
+
+test('stop removes containers and keeps images', async () => {
+  const cluster = await startRealCluster({ runtime: 'containerd' });
+  const runPod = async (name: string) => {
+    await cluster.client.create(busybox(name, ['sleep', '3600']));
+    await cluster.client.pod(name).until(({ status }) => status?.phase === 'Running', { withinMs: 60_000 });
+  };
+  try {
+    await runPod('before');
+    await troupe(['stop', '--directory', cluster.directory]);
+    expect(await leftovers(cluster.directory)).toEqual([`directory ${cluster.directory}`]);
+    expect((await troupe(['up', '-d', '--directory', cluster.directory])).code).toBe(0);
+    await runPod('after');
+    await until(
+      'the first pod runs again',
+      async () => (await cluster.troupe('exec', 'before', '--', 'true')).code === 0 || undefined,
+    );
+    await troupe(['stop', '--directory', cluster.directory]);
+    const blobs = join(
+      cluster.directory,
+      'node/containerd/root/io.containerd.content.v1.content/blobs/sha256',
+    );
+    expect(fs.readdirSync(blobs)).not.toEqual([]);
+  } finally {
+    expect(await cluster.remove()).toEqual([]);
+  }
+});
+
+test('a lab refuses taken names and removes only its own files', async () => {
+  const name = `--name life${process.pid}`;
+  fs.writeFileSync(join(directory, 'n1'), 'mine');
+  expect(await run(`lab up ${name}`, 1)).toContain('would overwrite: n1');
+  fs.rmSync(join(directory, 'n1'));
+  await run(`lab up ${name} --nodes 1 --hosts 1 --image busybox`);
+  await run(`lab down ${name}`);
+});
+
+test('a simulated cluster runs without root and without /proc', async () => {
+  const home = fs.mkdtempSync('/tmp/troupe-home-');
+  fs.chownSync(home, 65534, 65534);
+  // The checkout and node may be in a directory that only root can read.
+  const script = `home=$1 node=$2; shift 2; mkdir -p $home/app; touch $home/node
+    mount --rbind . $home/app; mount --bind "$node" $home/node; mount -t tmpfs none /proc; cd $home/app
+    exec setpriv --reuid 65534 --regid 65534 --clear-groups env -i HOME=$home PATH="$PATH" $home/node dist/bin/main.js "$@"`;
+  const asUser = async (line: string) => {
+    const words = ['--mount', 'sh', '-ec', script, 'sh', home, process.execPath, ...line.split(' ')];
+    const { stdout, stderr } = await runProgram('unshare', words, '', 90_000);
+    return stdout + stderr;
+  };
+  const state = join(home, '.local/state/troupe/dev');
+  try {
+    expect(await asUser('up -d --runtime simulated')).toContain(`is up: ${state}`);
+    expect(await asUser('up -d')).toContain('is up already');
+    await asUser('apply -f examples/nginx-pod.yaml');
+    await until('the pod runs', async () => (await asUser('get pods')).includes('Running') || undefined);
+    await asUser('stop');
+    expect(await leftovers(state)).toEqual([`directory ${state}`]);
+    expect(await asUser('up -d')).toContain(`is up: ${state}`);
+    await asUser('down');
+    expect(await leftovers(state)).toEqual([]);
+  } finally {
+    await troupe(['down', '--directory', state]);
+    fs.rmSync(home, { recursive: true });
+  }
+});

@@ -1,0 +1,46 @@
+// How the flags of one start carry over to the next.
+import { Command } from 'commander';
+import { command as host } from '../../../cli/commands/host.ts';
+import { command as node } from '../../../cli/commands/node.ts';
+import { command as up } from '../../../cli/commands/up.ts';
+import type { Plan } from '../../../cli/up/place.ts';
+import { mergeFlags } from '../../../cli/up/remembered-flags.ts';
+import { type SettingFlags, settingsOf } from '../../../cli/up/settings.ts';
+
+function parse(line: string, { declare }: Pick<typeof up, 'declare'> = up): SettingFlags {
+  const command = new Command('up').exitOverride();
+  declare(command);
+  return command.parse(line.split(/\s+/).filter(Boolean), { from: 'user' }).opts();
+}
+
+const savedAfter = (...lines: string[]) =>
+  lines.reduce((flags, line) => mergeFlags(parse(line), { flags } as Plan).saved, {});
+
+test('flags are inherited, overridden, turned off and forgotten one by one', () => {
+  const first = '--sync-always --node a --max-replicas 5';
+  expect(savedAfter(first, '--node b', '')).toEqual({ syncAlways: true, node: 'b', maxReplicas: '5' });
+  expect(savedAfter(first, '--no-sync-always --forget max-replicas', '')).toEqual({ node: 'a' });
+  expect(() => parse('--forget wait')).toThrow('not a remembered flag');
+});
+
+test('one-shot flags, secrets and defaults are not saved', () => {
+  expect(savedAfter('-d --wait 1s --accept-data-loss --encryption-key-file k --directory d')).toEqual({});
+  for (const role of [host, node]) expect(mergeFlags(parse('join --token t', role)).saved).toEqual({});
+});
+
+test('a plan without flags yields the same settings again', () => {
+  const flags = parse(`--api-listen [fd00::1]:6443 --replicas 3 --cri-socket /a --registry-mirror http://a
+    --container-log-max-size 1Mi --container-log-max-files 3 --pod-max-pids 9 --image-gc-high-threshold 90
+    --eviction-hard pid.available<5% --eviction-pressure-transition-period 1m --kube-reserved cpu=1
+    --system-reserved memory=1Gi --proxy-mode ipvs --ipvs-scheduler rr --node-monitor-grace-period 5s
+    --node-eviction-rate 3 --service-cluster-ip-range 10.97.0.0/16 --service-node-port-range 31000-31999
+    --load-balancer-pool 192.0.2.0/28`);
+  const settings = settingsOf(flags, 'up', 'simulated');
+  const recovered = mergeFlags({}, { ...settings, node: 'a', syncAlways: true } as Plan).flags;
+  expect(settingsOf(recovered, 'up', 'simulated')).toEqual(settings);
+  expect(recovered).toMatchObject({ node: 'a', syncAlways: true, runtime: 'simulated' });
+});
+
+test.each(['0', '1.5', 'many'])('--max-cluster-pods %s is refused', (maxClusterPods) => {
+  expect(() => settingsOf({ maxClusterPods }, 'up', 'simulated')).toThrow('must be a positive integer');
+});
