@@ -90,7 +90,7 @@ function contextOf(text: string, path: string): Context {
   const areTexts = [user, pass, creds, ca, system?.user, system?.pass].every(isText);
   if (typeof server !== 'string' || typeof cluster !== 'string' || !areTexts) {
     const form = '{server, cluster} and {creds, ca} or {user, pass}';
-    throw new TroupeError('SETUP', `the context file ${path} does not hold ${form}`);
+    throw new TroupeError('SETUP', `the context file ${path} does not contain ${form}`);
   }
   return { server, cluster, user, pass, creds, ca, system };
 }

@@ -112,7 +112,7 @@ export class Session {
   #tellWaiting(): void {
     if (this.#toldWaiting || !this.io.stderr.isTty) return;
     this.#toldWaiting = true;
-    this.warn(`Waiting for the cluster "${this.cluster}" to answer; Ctrl-C ends the wait`);
+    this.warn(`Waiting for the cluster "${this.cluster}" to respond; press Ctrl-C to cancel`);
   }
 
   /** A clear end for a command that was interrupted. */

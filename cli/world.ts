@@ -123,7 +123,7 @@ async function filesOf(directory: string, recursive: boolean): Promise<string[]>
 async function readText(path: string): Promise<string> {
   const { size } = await stat(path);
   if (size > MAX_MANIFEST_BYTES) {
-    const text = `the file has ${size} bytes; at most ${MAX_MANIFEST_BYTES} are read`;
+    const text = `the file has ${size} bytes; the limit is ${MAX_MANIFEST_BYTES}`;
     throw new TroupeError('TOO_LARGE', `error parsing ${path}: ${text}`);
   }
   try {
@@ -139,7 +139,8 @@ async function standardInput(): Promise<string> {
   for await (const part of process.stdin) {
     parts.push(part as Buffer);
     size += (part as Buffer).length;
-    if (size > MAX_MANIFEST_BYTES) throw new TroupeError('TOO_LARGE', 'error parsing STDIN: it does not end');
+    if (size > MAX_MANIFEST_BYTES)
+      throw new TroupeError('TOO_LARGE', 'error parsing STDIN: the input is too large');
   }
   return Buffer.concat(parts).toString('utf8');
 }

@@ -242,7 +242,7 @@ class Deletion {
     const what = () => {
       const [first] = waiting;
       const more = waiting.size > 1 ? ` and ${waiting.size - 1} more` : '';
-      return `waiting for ${first?.kind.singular} "${first?.name}"${more} to end`;
+      return `waiting for ${first?.kind.singular} "${first?.name}"${more} to terminate`;
     };
     const all = Promise.all(
       this.#ending.map(async (target) => {

@@ -27,7 +27,7 @@ export const command: CommandDefinition<DemoFlags> = {
       return 0;
     }
     const progress = new Progress(io.stderr, clock);
-    const ending = careful(signal, () => progress.say('still taking everything down'));
+    const ending = careful(signal, () => progress.say('still cleaning up'));
     const command = commandName(process.argv, process.cwd());
     const print = (line: string) => io.stdout.write(`${line}\n`);
     try {

@@ -77,7 +77,7 @@ function keptLines(place: Place, plan: Plan | undefined): string[] {
     );
   if (plan && !plan.privateServer && !plan.joined) {
     const { objects, leases, events } = bucketsOf(plan.cluster);
-    lines.push(`your NATS server keeps what was stored there: buckets ${objects}, ${leases}, ${events}`);
+    lines.push(`the cluster's data remains on your NATS server: buckets ${objects}, ${leases}, ${events}`);
   }
   return lines;
 }

@@ -35,7 +35,7 @@ function textOf(path: string): string {
   try {
     return readFileSync(path, 'utf8');
   } catch (cause) {
-    const who = 'hosts that have the keys of the cluster write it, such as that of troupe up';
+    const who = 'it is written by hosts that have the cluster keys, such as the one started by troupe up';
     throw new TroupeError('SETUP', `${path} cannot be read: ${who}`, { cause });
   }
 }

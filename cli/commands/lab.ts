@@ -129,7 +129,7 @@ export const command: CommandDefinition<LabFlags> = {
   async run(session, [word, ...names], flags) {
     const verb = VERBS[word ?? ''];
     if (!verb) {
-      const problem = word === undefined ? 'nothing is asked for' : `unknown command "${word}"`;
+      const problem = word === undefined ? 'a command is required' : `unknown command "${word}"`;
       throw new UsageError(`${problem}: use one of ${WORDS.join(', ')}`, 'lab');
     }
     outputOf(flags.output, ['json']);
@@ -145,7 +145,7 @@ async function up(session: Session, names: string[], flags: LabFlags): Promise<v
   if (known) {
     needsWhole(known);
     needsSame(known, wishes, flags);
-    session.print(`lab "${known.name}" is up already: ${known.directory}`);
+    session.print(`lab "${known.name}" is already up: ${known.directory}`);
     return show(session, known, flags);
   }
   const tools = toolsOf(session);
@@ -169,7 +169,7 @@ async function down(session: Session, _names: string[], flags: LabFlags): Promis
   const place = placeOfLab(session, flags);
   const plan = readLab(place.directory);
   const { name, directory } = plan ?? place;
-  const step = new Progress(session.io.stderr, session.clock).step('taking the lab down');
+  const step = new Progress(session.io.stderr, session.clock).step('removing the lab');
   try {
     const was = await removeLab({ name, directory, clock: session.clock });
     session.print(`lab "${name}" is ${was ? 'down' : 'not up'}`);

@@ -75,15 +75,15 @@ const create: Action = async ({ io, clock, globals }, hosts, flags) => {
   await labelKeys({ directory: keys, cluster, servers: { url: urls.join(','), ca } });
   const named = cluster === DEFAULT_CLUSTER ? '' : ` --cluster ${cluster}`;
   return [
-    '# Each server gets its folder:',
+    "# Copy each server's directory to its machine:",
     ...hosts.map((host, index) => copyLine(folders[index]!, host, installDirectory)),
-    '# On each of the three machines, as a service that is started again when it ends:',
+    '# On each of the three machines, run this as a service that restarts on exit:',
     startLine(installDirectory),
-    '# When they run, the cluster begins here, or where you take the keys:',
+    '# Once the servers run, start the cluster here or wherever you copy the keys:',
     upLine(keys),
-    '# Other machines join by a token:',
+    '# Other machines join with a token:',
     `${troupe()} token create${named}`,
-    '# Whoever has the keys is the cluster. Keep a copy of them where nobody else reads.',
+    '# The keys grant full control of the cluster. Keep a backup that only you can read.',
   ];
 };
 
@@ -96,7 +96,8 @@ const renew: Action = async ({ clock }, given, flags) => {
   const hosts = given.length === 0 ? former : given;
   checkHosts(hosts);
   const taken = hosts.find((host, index) => host !== former[index] && former.includes(host));
-  if (taken) throw new UsageError(`${taken} is not in its place: the order is ${former.join(' ')}`, 'nats');
+  if (taken)
+    throw new UsageError(`${taken} is in the wrong position: the order is ${former.join(' ')}`, 'nats');
   const folders = await renewServers({ directory, former, hosts, now: clock.now() });
   const url = hosts.map((host, index) => `tls://${hostPort(host, Number(urls[index]!.port))}`).join(',');
   await labelKeys({ ...keys, servers: { ...keys.servers, url } });
@@ -104,16 +105,16 @@ const renew: Action = async ({ clock }, given, flags) => {
     const reload = `nats-server --signal reload=${installDirectory}/nats-server.pid`;
     const files = ['server.crt', 'server.key'];
     return [
-      '# Each server gets its new certificate, and takes it while it runs:',
+      "# Copy each server's new certificate and reload it without a restart:",
       ...hosts.map((host, index) => copyLine(folders[index]!, host, installDirectory, files, reload)),
     ];
   }
   return [
-    '# Each server gets its folder:',
+    "# Copy each server's directory to its machine:",
     ...hosts.map((host, index) => copyLine(folders[index]!, host, installDirectory)),
-    '# On each of the three machines, one after the other, nats-server is ended and started again:',
+    '# Restart nats-server on each of the three machines, one at a time:',
     startLine(installDirectory),
-    '# When the cluster is next started where it began, so that others hear of the new addresses:',
+    "# At the next start on the cluster's first machine, publish the new addresses:",
     upLine(keys.directory),
   ];
 };

@@ -81,7 +81,7 @@ async function create(session: Session, flags: TokenFlags, connected: ConnectedW
   const { id, text } = await createToken({ ...world, context }, spec);
   if (context.ca === undefined) {
     session.warn(
-      'WARNING: the cluster is reached from this machine only: troupe up --listen ADDRESS opens it',
+      'WARNING: the cluster is reachable only from this machine: expose it with troupe up --listen ADDRESS',
     );
   }
   if (format === 'json') {
@@ -89,7 +89,7 @@ async function create(session: Session, flags: TokenFlags, connected: ConnectedW
     return;
   }
   session.print(text);
-  if (session.io.stderr.isTty) session.warn(`On the machine that is to join: troupe ${role} join --token -`);
+  if (session.io.stderr.isTty) session.warn(`On the joining machine, run: troupe ${role} join --token -`);
 }
 
 async function list(session: Session, flags: TokenFlags, connected: ConnectedWorld): Promise<void> {

@@ -108,7 +108,7 @@ export const command: CommandDefinition<UpFlags> = {
     const { env } = session.io;
     const command = commandName(process.argv, process.cwd());
     const context = contextWords(up, stateDirectory(DEFAULT_CLUSTER, env));
-    const word = up.already ? 'is up already' : 'is up';
+    const word = up.already ? 'is already up' : 'is up';
     session.print(`cluster "${up.plan.cluster}" ${word}: ${up.place.directory}`);
     session.print(nodeLine(up.node));
     session.print(`durability: ${up.durability}`);
@@ -121,8 +121,8 @@ export const command: CommandDefinition<UpFlags> = {
         : '';
     for (const line of nextLines(command, context, up.place, place)) session.print(line);
     if (flags.detach) return 0;
-    session.print('Ctrl-C ends it; its data is kept.');
-    const ending = careful(session.io.signal, () => progress.say('still taking everything down'));
+    session.print('Press Ctrl-C to stop the cluster; its data is kept.');
+    const ending = careful(session.io.signal, () => progress.say('still cleaning up'));
     try {
       return await foreground(session, up, progress, ending.signal);
     } finally {
@@ -160,7 +160,7 @@ async function started(session: Session, given: Started): Promise<Up> {
   const { node, syncAlways } = flags;
   const listen = flags.listen === undefined ? undefined : listenOf(flags.listen);
   if (keys && external)
-    throw new UsageError('--nats-keys says where the servers are: leave out --server', 'up');
+    throw new UsageError('--nats-keys already specifies the servers: omit --server', 'up');
   const settings = { ...settingsOf(flags, 'up', runtimeOf(flags.runtime)), listen, flags: given.saved };
   await checkRuntime(settings);
   const options = { directory, cluster, node, external, keys, syncAlways, settings, store: flags };
@@ -191,11 +191,11 @@ async function foreground(
     await clock.sleep(LOOK_MS, signal);
   }
   if (!signal.aborted) {
-    progress.say('the supervisor has ended');
+    progress.say('the supervisor exited');
     return 1;
   }
   await stopCluster({ directory: up.place.directory, clock, progress });
-  progress.say('everything has ended; the data is kept');
+  progress.say('the cluster has stopped; the data is kept');
   return 0;
 }
 

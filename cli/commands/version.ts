@@ -40,6 +40,6 @@ async function serverVersionOf(session: Session): Promise<string> {
   const subject = `$SRV.INFO.troupe-${client.cluster}`;
   const answer = await bus.request(subject, new Uint8Array(), { timeoutMs: ANSWER_MS });
   const { version } = (decode(answer.data) ?? {}) as { version?: string };
-  if (!version) throw new TroupeError('INTERNAL', 'the host does not tell its version');
+  if (!version) throw new TroupeError('INTERNAL', 'the host did not report its version');
   return `v${version}`;
 }

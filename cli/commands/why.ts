@@ -63,9 +63,9 @@ function decidedLines({
 }: NonNullable<PlacementReport['decided']>): string[] {
   const best = Object.entries(scores).map(([node, score]) => `${node} ${score}`);
   const lines = [
-    `Placed at ${at}: ${fit} of ${nodes} nodes might take it, the best ${best.join(', ') || '-'}`,
+    `Scheduled at ${at}: ${fit} of ${nodes} nodes were feasible, top scores ${best.join(', ') || '-'}`,
   ];
-  if (refused) lines.push(`The others: ${refused}`);
+  if (refused) lines.push(`Other nodes: ${refused}`);
   return lines;
 }
 
@@ -74,7 +74,8 @@ function scoreOf({ score }: NodeVerdict): string {
 }
 
 function becauseOf({ fits, reasons, scores = {}, answered, victims }: NodeVerdict): string {
-  if (!fits) return reasons.join(', ') + (victims ? `; would do without ${victims.join(', ')}` : '');
+  if (!fits)
+    return reasons.join(', ') + (victims ? `; would fit after preempting ${victims.join(', ')}` : '');
   const parts = Object.entries(scores).map(([name, score]) => `${name}=${score}`);
   return [...parts, ...(answered ? [`answered: ${answered.join(', ')}`] : [])].join(' ');
 }

@@ -92,7 +92,7 @@ function written(pack: Pack, entry: Sink, piece: Uint8Array): Promise<void> {
       settle();
     };
     const onDrain = end(resolve);
-    const onClose = end(() => reject(new UsageError('the archive is not read any more')));
+    const onClose = end(() => reject(new UsageError('the reader of the archive has closed')));
     if (pack.destroyed) return onClose();
     if (entry.write(piece)) return resolve();
     entry.on('drain', onDrain);

@@ -67,7 +67,7 @@ function placeIn({ from, to }: UnpackOptions, name: string): string {
   const parts = name.split('/').filter((part) => part !== '' && part !== '.');
   const wrong = name.startsWith('/') || parts.includes('..') || parts[0] !== from || name.includes('\0');
   if (wrong) {
-    throw new TroupeError('BAD_REQUEST', `the archive from the container is refused: it holds "${name}"`);
+    throw new TroupeError('BAD_REQUEST', `rejected the archive from the container: it contains "${name}"`);
   }
   return path.join(to, ...parts.slice(1));
 }
@@ -82,7 +82,7 @@ async function makeDirectory(to: string, at: string): Promise<void> {
     // The target itself was named by the user, who may mean where a link leads.
     if (found?.isDirectory() || (part === '' && found?.isSymbolicLink())) continue;
     if (found?.isSymbolicLink()) {
-      throw new TroupeError('BAD_REQUEST', `${folder} is a link: nothing is written through it`);
+      throw new TroupeError('BAD_REQUEST', `${folder} is a symlink: refusing to write through it`);
     }
     if (found) throw new TroupeError('BAD_REQUEST', `${folder} is not a directory`);
     await mkdir(folder, { mode: 0o755 });
@@ -130,7 +130,10 @@ async function copyLinked(options: UnpackOptions, at: string, { name, linkname }
   const first = placeIn(options, linkname ?? '');
   const found = await lstat(first).catch(() => undefined);
   if (!found?.isFile()) {
-    throw new TroupeError('BAD_REQUEST', `the archive from the container is refused: "${name}" has no file`);
+    throw new TroupeError(
+      'BAD_REQUEST',
+      `rejected the archive from the container: hard link "${name}" has no target file`,
+    );
   }
   await clear(options, at);
   await copyFile(first, at);
@@ -143,7 +146,7 @@ async function makeLink(
   const leadsTo = path.resolve(path.dirname(at), target);
   const isWithin = leadsTo === options.to || leadsTo.startsWith(options.to + path.sep);
   if (path.isAbsolute(target) || !isWithin || at === options.to) {
-    options.onSkipped(name, `it is a link to ${JSON.stringify(target)}, which is not in what is copied`);
+    options.onSkipped(name, `it is a link to ${JSON.stringify(target)}, which is outside the copied tree`);
     return 0;
   }
   await clear(options, at);

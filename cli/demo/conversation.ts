@@ -111,11 +111,11 @@ function nameOf(body: Body): string | undefined {
 function nodeWords(verb: string, body: Body): string {
   switch (verb) {
     case 'offer':
-      return 'may I come to you?';
+      return 'reserve resources';
     case 'run':
-      return `run me: ${(body.pod?.spec?.containers ?? []).map(({ image }: Body) => image).join(', ')}`;
+      return `run: ${(body.pod?.spec?.containers ?? []).map(({ image }: Body) => image).join(', ')}`;
     case 'stop':
-      return `end me within ${body.graceSeconds} s`;
+      return `terminate within ${body.graceSeconds} s`;
     default:
       return verb;
   }
@@ -125,7 +125,7 @@ function mailWords(body: Body): string {
   if (body.type !== 'node.reported') return String(body.type ?? 'a message');
   const { phase, podIP, containerStatuses = [] } = body.status ?? {};
   const reasons = containerStatuses.map(({ state }: Body) => state?.waiting?.reason).filter(Boolean);
-  const details = [body.gone ? 'nothing of it is left' : phase, podIP, ...reasons].filter(Boolean);
+  const details = [body.gone ? 'removed' : phase, podIP, ...reasons].filter(Boolean);
   return `it is ${details.join(', ')}`;
 }
 

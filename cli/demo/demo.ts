@@ -70,7 +70,7 @@ export async function demo(options: DemoOptions): Promise<number> {
 
 async function begin(directory: string, options: DemoOptions): Promise<Up> {
   const { clock, progress, print, signal } = options;
-  const step = progress.step('asking the public registry');
+  const step = progress.step('checking the public registry');
   const isPublic = await publicRegistryReachable();
   step.done();
   if (signal.aborted) throw new TroupeError('TIMEOUT', 'interrupted');
@@ -80,7 +80,7 @@ async function begin(directory: string, options: DemoOptions): Promise<Up> {
     registryMirrors = await startMirror({ directory, clock, progress, signal });
     const url = registryMirrors['docker.io'];
     print(
-      `the public registry cannot be reached: images are made from Debian's packages and served at ${url}`,
+      `the public registry cannot be reached: images are built from Debian's packages and served at ${url}`,
     );
   }
   const up = await bringUp({
@@ -99,14 +99,14 @@ async function begin(directory: string, options: DemoOptions): Promise<Up> {
 }
 
 async function end(directory: string, { clock, progress, print }: DemoOptions): Promise<void> {
-  const step = progress.step('taking everything down');
+  const step = progress.step('cleaning up');
   try {
     await takeDown({ directory, clock, progress, keepData: false, keepVolumes: false });
   } finally {
     await rm(directory, { recursive: true, force: true });
     step.done();
   }
-  print('everything is taken down');
+  print('cleanup is complete');
 }
 
 /** What differs after all that takes a moment has had it. */
@@ -132,26 +132,26 @@ function report(
   const ours = left.filter(isOurs);
   const words = ({ what, name, change }: Difference) => `  ${what} ${change}: ${name}`;
   for (const difference of left.filter((one) => !isOurs(one))) {
-    print(`changed meanwhile, not by the demo:${words(difference)}`);
+    print(`changed by another program during the demo:${words(difference)}`);
   }
   if (ours.length === 0) {
     print(
-      `the machine is as it was: mounts, links, routes, rules, control groups, processes (${took} in all)`,
+      `the machine is unchanged: mounts, links, routes, rules, control groups, processes (${took} in total)`,
     );
     return 0;
   }
-  print('the machine is NOT as it was:');
+  print('the demo left changes on the machine:');
   for (const difference of ours) print(words(difference));
   return 1;
 }
 
 function sayKept({ place }: Up, { command, print }: DemoOptions): void {
   const context = `--context-file ${place.context}`;
-  print('The cluster stays up. Go on with:');
+  print('The cluster is still running. Try:');
   print(`  ${command} ${context} get pods -o wide`);
   print(`  ${command} ${context} logs nginx-pod`);
   print(`  ${command} ${context} facts`);
-  print('and take it down with:');
+  print('Remove it with:');
   print(`  ${command} down --directory ${place.directory}`);
 }
 

@@ -49,7 +49,7 @@ export async function startMirror(options: MirrorOptions): Promise<Record<string
   const place = placeOf(directory);
   const { pid, release } = spawnRole('demo', ['--serve-images'], place);
   release();
-  const step = progress.step('serving images made from Debian’s packages');
+  const step = progress.step('serving images built from Debian’s packages');
   try {
     const until = clock.monotonic() + SERVED_WITHIN_MS;
     while (!signal.aborted && clock.monotonic() < until) {
@@ -64,7 +64,7 @@ export async function startMirror(options: MirrorOptions): Promise<Record<string
     step.done();
   }
   if (signal.aborted) throw new TroupeError('TIMEOUT', 'interrupted');
-  throw new TroupeError('SETUP', `the images are not served:\n${wordsOf(place.log('demo')).join('\n')}`);
+  throw new TroupeError('SETUP', `failed to serve the images:\n${wordsOf(place.log('demo')).join('\n')}`);
 }
 
 function wordsOf(path: string): string[] {

@@ -23,7 +23,7 @@ export async function fetchPage(url: string, clock: Clock, signal: AbortSignal):
       return await once(url);
     } catch (cause) {
       if (signal.aborted || clock.monotonic() >= until) {
-        throw new TroupeError('UNAVAILABLE', `${url} does not answer: ${(cause as Error).message}`, {
+        throw new TroupeError('UNAVAILABLE', `${url} is not responding: ${(cause as Error).message}`, {
           cause,
         });
       }
@@ -39,7 +39,7 @@ function once(url: string): Promise<Page> {
       answer.setEncoding('utf8');
       answer.on('data', (chunk: string) => {
         body += chunk;
-        if (body.length > LARGEST_BYTES) request.destroy(new Error('the page does not end'));
+        if (body.length > LARGEST_BYTES) request.destroy(new Error('the page is too large'));
       });
       answer.once('error', reject);
       answer.once('end', () => {

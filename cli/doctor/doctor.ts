@@ -31,7 +31,7 @@ export function isFit(checks: readonly Check[]): boolean {
 /** One line a check. */
 export function checkLines(checks: readonly Check[]): string {
   const lines = checks.map(({ name, verdict, found, cure }) => {
-    return `${WORDS[verdict]}\t${name}\t${found}${cure ? ` - cure: ${cure}` : ''}`;
+    return `${WORDS[verdict]}\t${name}\t${found}${cure ? ` - fix: ${cure}` : ''}`;
   });
   return alignTabs(lines.join('\n'), { least: 0, padding: 2 });
 }

@@ -1,17 +1,17 @@
 // What to do about each warning of what the NATS servers promise.
 
 export function durabilityCure(text: string): string {
-  if (text.includes('different versions')) return 'upgrade the older servers, one after the other';
+  if (text.includes('different versions')) return 'upgrade the older servers, one at a time';
   if (text.includes('does not exist')) return 'troupe up, or restore the bucket before a host is started';
   if (/increase the streams' replicas|fewer replicas/.test(text))
     return 'nats stream edit KV_troupe_<cluster> --replicas 3';
   if (text.includes('No system user')) {
     const own = 'on your own NATS servers this delay is normal, and TROUPE_SYSTEM_USER only adds monitoring';
-    return `upgrade the hosts that have the keys, and each other host gets one within the hour; ${own}`;
+    return `upgrade the signing hosts, and the other hosts get a system user within an hour; ${own}`;
   }
   if (text.includes('system user'))
     return 'troupe up with the right TROUPE_SYSTEM_USER and TROUPE_SYSTEM_PASSWORD';
-  if (text.includes('offline or lagging')) return 'start that server again, or look at its log';
+  if (text.includes('offline or lagging')) return 'restart that server, or check its log';
   if (text.includes('one server only')) return 'use three servers, 2.11 or newer: troupe nats create';
   if (text.includes('disk') || text.includes('sync')) {
     return 'nats-server 2.10 or newer and troupe up --sync-always, or sync_interval: always in your server';

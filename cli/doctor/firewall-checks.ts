@@ -11,8 +11,8 @@ type End = 'saddr' | 'daddr';
 
 /** What pods need of a hook, and what happens without. */
 const NEEDS: Readonly<Record<string, { readonly ends: readonly End[]; readonly lost: string }>> = {
-  forward: { ends: ['saddr', 'daddr'], lost: 'pods and Services may be silent' },
-  input: { ends: ['saddr'], lost: 'pods may get no names from their node' },
+  forward: { ends: ['saddr', 'daddr'], lost: 'pods and Services may be unreachable' },
+  input: { ends: ['saddr'], lost: 'pods may be unable to reach cluster DNS' },
 };
 
 interface Rule {
@@ -40,7 +40,7 @@ export async function firewallChecks(probe: Probe, podNetwork: string = POD_NETW
   const dropping = [...(isTold ? await shown(probe, stdout) : []), ...(await legacy(probe))];
   const warnings = dropping.flatMap((chain) => checkOf(chain, podNetwork) ?? []);
   if (warnings.length > 0 || !isTold) return warnings;
-  return [ok('firewall', 'no policy drops packets of pods')];
+  return [ok('firewall', 'no policy drops pod traffic')];
 }
 
 function checkOf({ table, name, hook, rules }: Dropping, podNetwork: string): Check | undefined {
@@ -55,7 +55,7 @@ function checkOf({ table, name, hook, rules }: Dropping, podNetwork: string): Ch
     return `nft insert rule ${table} ${name} ip ${end} ${podNetwork} accept`;
   });
   const words = lacking.map((end) => (end === 'saddr' ? 'from' : 'to')).join(' and ');
-  const found = `${table} ${name} drops by its policy, and no rule accepts all ${words} ${podNetwork}: ${lost}`;
+  const found = `${table} ${name} has a drop policy, and no rule accepts all traffic ${words} ${podNetwork}: ${lost}`;
   return warning('firewall', found, cures.join(' && '));
 }
 

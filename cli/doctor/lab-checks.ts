@@ -14,7 +14,7 @@ async function labCheck(probe: Probe, name: string): Promise<Check> {
   if (inside.stdout.trim() !== '') return ok('running', `lab "${name}"`);
   return warning(
     'leftovers',
-    `lab "${name}", on whose switch nothing runs`,
+    `lab "${name}", whose network switch has no processes`,
     `troupe lab down --name ${name}`,
   );
 }

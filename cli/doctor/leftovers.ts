@@ -61,7 +61,7 @@ function directoryCheck(
   if (supervisorOf(directory) !== undefined)
     return ok('running', `cluster "${plan?.cluster}" in ${directory}`);
   if (found.length === 0) return undefined;
-  const what = `${found.join(', ')} of ${directory}, which nobody supervises`;
+  const what = `${found.join(', ')} of ${directory}, which has no supervisor`;
   return warning('leftovers', what, `troupe down --directory ${directory}`);
 }
 

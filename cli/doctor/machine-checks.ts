@@ -107,7 +107,7 @@ async function cgroupCheck(probe: Probe): Promise<Check> {
   if (!memory)
     return warning(
       'cgroups',
-      'version 1 without memory: limits do not hold',
+      'version 1 without the memory controller: limits are not enforced',
       'boot with cgroup_enable=memory',
     );
   // crun refuses the hybrid layout; a private containerd therefore gets a mount namespace without the second tree.
@@ -124,10 +124,10 @@ async function kernelChecks(probe: Probe): Promise<Check[]> {
   if (bridged === '1') checks.push(ok('bridge-nf', 'bridged packets pass the packet filter'));
   else {
     const cure = 'modprobe br_netfilter && sysctl -w net.bridge.bridge-nf-call-iptables=1';
-    checks.push(warning('bridge-nf', 'pods of one node do not reach each other through Services', cure));
+    checks.push(warning('bridge-nf', 'pods on the same node cannot reach each other through Services', cure));
   }
   const forward = (await probe.read('/proc/sys/net/ipv4/ip_forward'))?.trim();
-  const forwarding = forward === '1' ? 'on' : 'off; up turns it on and down puts it back';
+  const forwarding = forward === '1' ? 'on' : 'off; troupe up enables it and troupe down restores it';
   checks.push(ok('ip_forward', forwarding));
   const { exitCode, stderr } = await probe.run('nft', ['list', 'tables']);
   if (exitCode === 0) checks.push(ok('nftables', 'answers'));
@@ -141,10 +141,10 @@ async function ipvsCheck(probe: Probe): Promise<Check> {
   const isThere = (await probe.read('/proc/net/ip_vs')) !== undefined;
   const isModule = isThere || (await probe.run('modprobe', ['-n', '-q', 'ip_vs'])).exitCode === 0;
   if (!isModule)
-    return ok('ip_vs', 'not in the kernel: nftables leads Services, --proxy-mode ipvs is refused');
+    return ok('ip_vs', 'not in the kernel: Services use nftables, and --proxy-mode ipvs is unavailable');
   const isReady = (await probe.program('ipvsadm')) !== undefined;
-  if (!isReady) return ok('ip_vs', 'in the kernel; without ipvsadm nftables leads Services');
-  return ok('ip_vs', 'leads Services of the first node on this machine, nftables those of others');
+  if (!isReady) return ok('ip_vs', 'in the kernel, but ipvsadm is missing: Services use nftables');
+  return ok('ip_vs', 'proxies Services for the first node on this machine; other nodes use nftables');
 }
 
 async function diskCheck(probe: Probe, directory: string): Promise<Check> {

@@ -19,7 +19,7 @@ import { retentionChecks } from './retention-checks.ts';
 const CONNECT_MS = 2_000;
 const LOOK_AGAIN_MS = 500;
 const UNTOLD =
-  "this credential may not ask: run troupe doctor where an administrator's or a host's context is";
+  "this credential lacks permission: run troupe doctor with an administrator's or a host's context";
 
 export interface NatsInput {
   readonly cluster: string;
@@ -129,9 +129,9 @@ async function consumerCheck({ bus, clock }: World, cluster: string): Promise<Ch
   const before = await idle();
   if (before.size > 0) await clock.sleep(LOOK_AGAIN_MS);
   const lasting = before.size > 0 ? [...(await idle())].filter((name) => before.has(name)) : [];
-  if (lasting.length === 0) return ok('consumers', 'each has its reader');
-  const cure = 'none needed: they vanish within minutes';
-  return warning('consumers', `${lasting.length} of watches that ended without a word`, cure);
+  if (lasting.length === 0) return ok('consumers', 'all have a subscriber');
+  const cure = 'none needed: they expire within minutes';
+  return warning('consumers', `${lasting.length} left by watches that did not close cleanly`, cure);
 }
 
 interface Consumer {

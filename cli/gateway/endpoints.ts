@@ -38,7 +38,9 @@ export interface Address {
 export function announce(announced: Announced): () => Promise<void> {
   const ending = new AbortController();
   const kept = keepEntered(announced, ending.signal).catch((error: unknown) => {
-    announced.trace.log('warn', 'the address of the Kubernetes API is not told', { message: String(error) });
+    announced.trace.log('warn', 'failed to publish the address of the Kubernetes API', {
+      message: String(error),
+    });
   });
   return () => {
     ending.abort();

@@ -63,7 +63,7 @@ export async function joinFrom(
     withinMs,
     plan,
   });
-  const how = started.again ? 'runs again in' : 'has joined';
+  const how = started.again ? 'has rejoined' : 'has joined';
   session.print(`${role} "${name}" ${how} cluster "${started.cluster}"`);
   session.print(`It runs in the background; troupe stop --directory ${directory} stops it.`);
   return 0;

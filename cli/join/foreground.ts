@@ -30,7 +30,7 @@ export async function joinFirst(options: ForegroundOptions): Promise<void> {
   if (!isGiven(flags, io)) return;
   const place = makePlace(directory);
   if (hasJoined(place, role, clock.now())) {
-    trace.log('info', 'has joined before: starts with its credential', { role, name });
+    trace.log('info', 'already joined: starting with the saved credential', { role, name });
     return;
   }
   const token = await givenToken(flags, io, role);

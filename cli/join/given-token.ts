@@ -42,7 +42,7 @@ async function textOf(file: string, io: Io): Promise<string> {
   for await (const part of io.stdin.read(io.signal)) {
     parts.push(part);
     size += part.length;
-    if (size > LONGEST) throw new TroupeError('TOO_LARGE', 'standard input is not a token: it does not end');
+    if (size > LONGEST) throw new TroupeError('TOO_LARGE', 'standard input is not a token: it is too long');
   }
   return Buffer.concat(parts).toString();
 }

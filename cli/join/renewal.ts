@@ -47,7 +47,7 @@ export async function keepCredential(options: RenewalOptions): Promise<void> {
       failures = 0;
       await clock.sleep(Math.min(Math.max(dueMs, 0), LONGEST_MS), signal);
     } catch (error) {
-      trace.log('warn', 'the credential was not renewed', { message: (error as Error).message });
+      trace.log('warn', 'failed to renew the credential', { message: (error as Error).message });
       await clock.sleep(backOff(failures, FIRST_RETRY_MS, MOST_RETRY_MS), signal);
       failures += 1;
     }

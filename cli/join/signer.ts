@@ -22,8 +22,8 @@ export async function askSigner(
   body: object,
 ): Promise<unknown> {
   if (context.creds === undefined) {
-    const cure = 'troupe nats create makes servers that know credentials';
-    throw new TroupeError('SETUP', `the NATS servers of this cluster know passwords only: ${cure}`);
+    const cure = 'use troupe nats create to set up servers with signed credentials';
+    throw new TroupeError('SETUP', `the NATS servers of this cluster support only passwords: ${cure}`);
   }
   const subject = subjectsOf(context.cluster).trust(verb);
   for (let attempt = 1; ; attempt += 1) {
@@ -38,9 +38,8 @@ export async function askSigner(
 }
 
 function unanswered(cause: Error): TroupeError {
-  const text =
-    'no host answers that has the keys of the cluster: start the one with which it began, or another';
-  return new TroupeError('UNAVAILABLE', `${text} that joined by a token with --signs (${cause.message})`, {
+  const text = "no host with the cluster keys is responding: start the cluster's first host, or another";
+  return new TroupeError('UNAVAILABLE', `${text} that joined with a --signs token (${cause.message})`, {
     cause,
   });
 }

@@ -44,14 +44,17 @@ export async function startJoined(options: StartJoinedOptions): Promise<Started>
     throw new UsageError(`${directory} belongs to ${what}: choose another --directory`, role);
   }
   if (supervisorOf(placeOf(directory).directory) !== undefined) {
-    throw new UsageError(`${role} "${name}" runs already from ${directory}: run "troupe stop" first`, role);
+    throw new UsageError(
+      `${role} "${name}" is already running from ${directory}: run "troupe stop" first`,
+      role,
+    );
   }
   if (former) checkSameRuntime(directory, options.plan, former);
   else checkNamesAreFree(directory, { joined: { role } });
   const again = former !== undefined && (await isStillIn(options));
   const place = placeOf(directory);
   if (again) {
-    options.say(`${role} "${name}" has joined before: it starts with its credential, as it was`);
+    options.say(`${role} "${name}" has already joined: starting with its saved credential and settings`);
     writePlan(place, { ...former, ...options.plan });
   } else await joinAnew(options);
   for (const warning of await joinPreflight(place, options.clock)) options.say(`WARNING: ${warning}`);
@@ -81,7 +84,7 @@ async function isStillIn({ directory, role, name, token, clock }: StartJoinedOpt
     }
   }
   if (token) return false;
-  const text = `the credential of ${role} "${name}" is not good any more: join with a new token`;
+  const text = `the credential of ${role} "${name}" is no longer valid: join with a new token`;
   throw new TroupeError('UNAUTHORIZED', text);
 }
 

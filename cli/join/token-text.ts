@@ -42,6 +42,6 @@ export function readTokenText(text: string): JoinToken {
 function rubbish(): TroupeError {
   return new TroupeError(
     'BAD_REQUEST',
-    'this is not a token: it is one line of text that troupe token create prints',
+    'this is not a token: expected the single line that troupe token create prints',
   );
 }

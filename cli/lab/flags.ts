@@ -61,7 +61,10 @@ export interface LabPlace {
 export function placeOfLab({ io }: Session, flags: LabFlags): LabPlace {
   const name = flags.name ?? DEFAULT_NAME;
   if (!LAB_NAME.test(name)) {
-    throw new UsageError(`invalid --name "${name}": up to 20 of a-z, 0-9 and '-', a letter first`, 'lab');
+    throw new UsageError(
+      `invalid --name "${name}": use up to 20 characters from a-z, 0-9 and '-', starting with a letter`,
+      'lab',
+    );
   }
   return { name, directory: resolve(flags.directory ?? stateDirectory(name, io.env)) };
 }
@@ -190,7 +193,7 @@ export function othersOf(flags: LabFlags): string[] {
 export function oneWayOf({ oneWay }: LabFlags): 'in' | 'out' | undefined {
   if (oneWay === undefined || oneWay === 'in' || oneWay === 'out') return oneWay;
   throw new UsageError(
-    `invalid --one-way "${oneWay}": use in, what it receives, or out, what it sends`,
+    `invalid --one-way "${oneWay}": use in (incoming traffic) or out (outgoing traffic)`,
     'lab',
   );
 }
@@ -217,7 +220,7 @@ export function imagesOf({ image }: LabFlags): LabImage[] {
   return asked.map((name) => {
     const known = LAB_IMAGES.find((one) => one === name);
     if (known) return known;
-    throw new UsageError(`invalid --image "${name}": there are ${LAB_IMAGES.join(', ')}`, 'lab');
+    throw new UsageError(`invalid --image "${name}": use one of ${LAB_IMAGES.join(', ')}`, 'lab');
   });
 }
 

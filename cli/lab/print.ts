@@ -37,7 +37,7 @@ function linkWords({ name, cuts, slow }: Faulty): string[] {
     const isOut = cuts.some(({ from, to }) => from === name && to === other);
     const who = other === ALL ? 'all' : other;
     if (isIn && isOut) return `cut from ${who}`;
-    return isIn ? `nothing comes from ${who}` : `nothing gets to ${who}`;
+    return isIn ? `cannot receive from ${who}` : `cannot send to ${who}`;
   });
   if (slow && slow.delayMs > 0) words.push(`delay ${slow.delayMs} ms`);
   if (slow && slow.lossPercent > 0) words.push(`loss ${slow.lossPercent} %`);

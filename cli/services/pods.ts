@@ -45,7 +45,7 @@ export async function reached(
   if (plural === 'pods') return { pod: name };
   if (!selectsPods(plural)) {
     throw new UsageError(
-      `cannot ${verb} ${plural}: only pods, and what selects some: ${SELECTING.join(', ')}`,
+      `cannot ${verb} ${plural}: only pods and resources that select pods are supported: ${SELECTING.join(', ')}`,
     );
   }
   const client = await session.client();

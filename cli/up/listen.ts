@@ -13,7 +13,8 @@ export function listenOf(text: string, flag = 'listen', command = 'up'): NonNull
   if (!bare) throw wrong('use ADDRESS or ADDRESS:PORT');
   const address = bare[1]!.replace(/^\[|\]$/g, '');
   if (!isIP(address) && !HOST.test(address)) throw wrong('use ADDRESS or ADDRESS:PORT');
-  if (address === '0.0.0.0' || address === '::') throw wrong('name the address that other machines reach');
+  if (address === '0.0.0.0' || address === '::')
+    throw wrong('specify an address that other machines can reach');
   const port = bare[2] === undefined ? undefined : Number(bare[2]);
   if (port !== undefined && (port < 1 || port > 65_535)) throw wrong('the port must be between 1 and 65535');
   return { address, port };

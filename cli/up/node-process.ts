@@ -104,7 +104,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
       () => {},
     );
     await Promise.race([failed, untilAborted(signal)]);
-    trace.log('info', drain ? 'node drains' : 'node ends; its containers go on');
+    trace.log('info', drain ? 'node drains' : 'the agent is exiting; its containers keep running');
     await within(clock, drain ? DRAIN_MS : STOP_MS, node.stop(drain));
   } finally {
     ending.abort();

@@ -28,7 +28,7 @@ export interface Part {
   ended(signal: AbortSignal): Promise<string>;
 }
 
-const UNASKED = 'has ended unasked';
+const UNASKED = 'exited unexpectedly';
 
 /** One of our own programs as a process of its own, in a group of its own, writing to its log. */
 export class RolePart implements Part {
@@ -164,7 +164,7 @@ export class ServerPart implements Part {
       }
       if (signal.aborted || !(await store.isDead(this.#server!))) continue;
       await this.#server!.stop();
-      return 'was ended: its store has not answered for a while, as after a full disk';
+      return 'was terminated: its store stopped responding, possibly after a full disk';
     }
     return UNASKED;
   }

@@ -147,7 +147,7 @@ export function makePlace(directory: string): Place {
 /** A directory that also holds the user's files stays readable; Troupe's files in it are private. */
 function restrictAccess(place: Place): void {
   const { uid, mode } = statSync(place.directory);
-  if (uid !== process.getuid?.()) throw new Error('it belongs to somebody else');
+  if (uid !== process.getuid?.()) throw new Error('it is owned by another user');
   if ((mode & 0o777) === 0o700) return;
   const isShared = stateFiles(place.directory, readPlan(place) ?? {}).foreign.some(
     (name) => name !== 'lost+found',

@@ -28,7 +28,7 @@ export function proxyOf({ proxyMode, ipvsScheduler }: ProxyFlags, command: strin
   const mode = oneOf<ProxyMode>('--proxy-mode', proxyMode, PROXY_MODES, command);
   const scheduler = oneOf<Scheduler>('--ipvs-scheduler', ipvsScheduler, SCHEDULERS, command);
   if (mode === 'nftables' && scheduler !== undefined) {
-    throw new UsageError('--ipvs-scheduler is for ip_vs: leave out --proxy-mode nftables', command);
+    throw new UsageError('--ipvs-scheduler applies only to ip_vs: omit --proxy-mode nftables', command);
   }
   return { ...(mode && { mode }), ...(scheduler && { scheduler }) };
 }

@@ -103,15 +103,15 @@ function readiness(node: Node): string {
 function deathsIn(place: Place): number {
   const log = textOf(place.log('up'));
   const begun = Math.max(0, log.lastIndexOf('supervising cluster'));
-  return log.slice(begun).split('has ended unasked').length - 1;
+  return log.slice(begun).split('exited unexpectedly').length - 1;
 }
 
 function dying(place: Place): TroupeError {
-  return new TroupeError('SETUP', `a part of the cluster ends again and again${lastWords(place)}`);
+  return new TroupeError('SETUP', `a cluster process keeps exiting${lastWords(place)}`);
 }
 
 function ended(place: Place): TroupeError {
-  return new TroupeError('SETUP', `the cluster ended while it was being started${lastWords(place)}`);
+  return new TroupeError('SETUP', `the cluster exited during startup${lastWords(place)}`);
 }
 
 /** The ends of the logs, which hold no secrets. */

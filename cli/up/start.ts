@@ -107,7 +107,10 @@ function checkPlan({ directory }: Place, plan: Plan, former: Plan | undefined): 
     );
   }
   if (plan.listen && !plan.privateServer)
-    throw new UsageError('--listen is for a private nats-server, and this cluster has others', 'up');
+    throw new UsageError(
+      '--listen applies only to a private nats-server, and this cluster uses external servers',
+      'up',
+    );
   if (former) checkSameRuntime(directory, plan, former);
   else checkNamesAreFree(directory, plan);
 }
@@ -116,7 +119,7 @@ function checkPlan({ directory }: Place, plan: Plan, former: Plan | undefined): 
 export function checkSameRuntime(directory: string, { runtime }: Settings, former: Plan): void {
   if (runtime === former.runtime) return;
   const how = `${directory} belongs to a cluster with the ${former.runtime} runtime`;
-  throw new UsageError(`${how}: take it down first, or choose another --directory`, 'down');
+  throw new UsageError(`${how}: run troupe down first, or choose another --directory`, 'down');
 }
 
 async function savedServer(place: Place): Promise<Context> {
@@ -138,7 +141,7 @@ async function arrived(
   const node = await untilReady({ ...options, place, plan, isSupervised });
   const durability = await durabilityOf(place, plan, options);
   const isServed = await untilServed(place, options.clock, options.signal);
-  const unserved = `the Kubernetes API is not served yet: ${place.log('host')} tells why`;
+  const unserved = `the Kubernetes API is not served yet: see ${place.log('host')}`;
   const warnings = isServed ? durability.warnings : [...durability.warnings, unserved];
   return { place, plan, node, already, supervisor, warnings, durability: durabilityLine(durability) };
 }

@@ -69,12 +69,12 @@ export async function runSupervisor({ directory, clock, signal, out }: Superviso
   // Of two that began at the same moment, exactly one goes on.
   const elder = others.find(({ pid }) => pid < process.pid);
   if (elder) {
-    log(`process ${elder.pid} supervises this directory already`);
+    log(`process ${elder.pid} already supervises this directory`);
     return 1;
   }
   log(`supervising cluster "${plan.cluster}" as process ${process.pid}`);
   await supervise({ place, plan, clock, log, signal });
-  log('supervision ends; host and node go on');
+  log('the supervisor is exiting; the host and node keep running');
   return 0;
 }
 
@@ -125,7 +125,7 @@ async function keep(part: Part, options: SupervisorOptions, started: boolean): P
     }
     failures = clock.monotonic() - since >= SOUND_MS ? 1 : failures + 1;
     const delayMs = Math.min(FIRST_DELAY_MS * 2 ** (failures - 1), MOST_DELAY_MS);
-    log(`${part.name} is started again in ${delayMs / 1_000} s`);
+    log(`restarting ${part.name} in ${delayMs / 1_000} s`);
     await clock.sleep(delayMs, signal);
   }
 }

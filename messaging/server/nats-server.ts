@@ -37,28 +37,28 @@ const KILL_MS = 5_000;
 const PORT_ATTEMPTS = 5;
 
 export interface NatsServerOptions {
-  /** Private to this server; made when missing. */
+  /** Private to this server; created if missing. */
   readonly directory: string;
-  /** The address to listen at. Default: loopback. Beyond it everything goes over TLS, and `trust` is needed. */
+  /** The address to listen on. Default: loopback. Any other address uses TLS and requires `trust`. */
   readonly host?: string;
   /**
-   * With it users are signed for, each with rights of its own, and these have credentials beside the server, as have
-   * the keys. `issued`: whom to trust was written to the directory by who has the keys.
+   * Enables signed users with individual permissions. Their credentials and the keys are stored in the server's
+   * directory. `issued`: the holder of the keys has already written the trust settings there.
    */
   readonly trust?: { readonly cluster: string; readonly members: readonly Member[] } | 'issued';
-  /** `free`, the default: any free port, the same again after a restart. */
+  /** Default `free`: any free port, reused after a restart. */
   readonly port?: number | 'free';
   /** Unique among the servers of a cluster. */
   readonly name?: string;
-  /** Who may use it; default: credentials of its own, the same again after a restart. */
+  /** Client credentials. Default: generated, and reused after a restart. */
   readonly credentials?: Password;
-  /** With passwords: who may ask it what it is. */
+  /** With password authentication: the system account user. */
   readonly system?: Password;
-  /** Makes it one of several servers that share their streams. */
+  /** Runs the server as a member of a JetStream cluster. */
   readonly cluster?: ClusterSettings;
-  /** Each write on disk before it is acknowledged. Needs nats-server 2.10. */
+  /** Syncs each write to disk before acknowledging it. Needs nats-server 2.10. */
   readonly syncAlways?: boolean;
-  /** True: the server goes on when this process ends, even by a signal to its whole group. */
+  /** If true, the server outlives this process, even if the whole process group is signalled. */
   readonly detached?: boolean;
   /** Listens on a temporary port that the usual clients do not know, and is never adopted. */
   readonly maintenance?: boolean;
@@ -73,21 +73,21 @@ export interface NatsServer {
   readonly version: string;
   readonly credentials: Credentials;
   readonly syncAlways: boolean;
-  /** True when it ran already. */
+  /** True if the server was already running. */
   readonly adopted: boolean;
-  /** In good order; killed when that takes too long. */
+  /** Stops the server gracefully, and kills it after a timeout. */
   stop(): Promise<void>;
-  /** At once, as when the machine loses power but keeps its disk. */
+  /** Kills the server immediately; its store is kept. */
   kill(): Promise<void>;
-  /** Path of the credentials of one who runs beside it. */
+  /** Returns the path of a local user's credentials. */
   creds(who: 'admin' | 'system' | Member): string;
-  /** Makes its certificate anew when that ends soon; true when it did. */
+  /** Renews the certificate if it expires soon; true if it was renewed. */
   renew(): Promise<boolean>;
   /** Stops it if need be and starts it again, with the same port, credentials and store. */
   restart(): Promise<void>;
 }
 
-/** Errors: SETUP with what to do, when the program is missing, the port is taken or the server does not come up. */
+/** Starts a private nats-server. Errors: `SETUP` if it is not installed, the port is in use or startup fails. */
 export async function startNatsServer(options: NatsServerOptions): Promise<NatsServer> {
   const program = findServer(options.environment ?? process.env);
   const version = await versionOf(program);

@@ -17,9 +17,9 @@ test('the demo shows facts, page, table and conversation, and leaves the machine
   expect(told(/^NAME {6,}READY {3}STATUS {4}RESTARTS {3}AGE {3}IP {5,}NODE/)).toBe(1);
   expect(told(/^nginx-pod {3}1\/1 {5}Running {3}0 .*10\.244\.\d+\.\d+/)).toBe(1);
   expect(told(/you +→ the API +apply pods\.default\.nginx-pod/)).toBe(1);
-  expect(told(/pod nginx-pod → node .* run me: nginx/)).toBe(1);
+  expect(told(/pod nginx-pod → node .* run: nginx/)).toBe(1);
   expect(told(/node .* → pod nginx-pod +it is Running, 10\.244\./)).toBeGreaterThanOrEqual(1);
-  expect(lines.at(-2)).toMatch(/^the machine is as it was: /);
+  expect(lines.at(-2)).toMatch(/^the machine is unchanged: /);
   const directory = /a cluster is up: .* in (\S+)$/m.exec(stdout)![1]!;
   expect(await leftovers(directory)).toEqual([]);
   expect(ours()).toEqual(before);
@@ -37,7 +37,7 @@ test('Ctrl-C in the middle takes everything down, too', async () => {
   interrupt('SIGINT');
   const { code, stdout } = await ended;
   expect(code).not.toBe(0);
-  expect(stdout).toContain('everything is taken down\n');
+  expect(stdout).toContain('cleanup is complete\n');
   expect(await leftovers(directory)).toEqual([]);
 }, 180_000);
 

@@ -78,6 +78,6 @@ test('lines for people: verdict, name, what was found, the cure', async () => {
   const bad = await troupe(['doctor', '--directory', long]);
   expect(bad.code).toBe(1);
   expect(bad.stdout).toMatch(
-    /MISSING +sockets +\S+ is too long by \d+ bytes - cure: choose a shorter --directory/,
+    /MISSING +sockets +\S+ is too long by \d+ bytes - fix: choose a shorter --directory/,
   );
 }, 30_000);

@@ -99,7 +99,7 @@ describe('on a healthy machine', () => {
     process.kill(former, 'SIGTERM');
     await cluster.restarted('node', former);
     expect(() => process.kill(former, 0)).toThrow('ESRCH');
-    expect((await log()).slice(logged)).toContain('node ends; its containers go on');
+    expect((await log()).slice(logged)).toContain('the agent is exiting; its containers keep running');
     await client.create(busybox('later', ['sleep', '3600']));
     await client.pod('later').until(running, WITHIN);
     expect(await containerPids(directory, metadata.uid!)).toEqual(before);

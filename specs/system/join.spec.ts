@@ -156,15 +156,15 @@ test('a name that a living machine has is refused; the machine itself comes back
     );
   }
   const running = await join('node', 'n2', token);
-  expect(running.stderr).toContain('runs already from');
+  expect(running.stderr).toContain('is already running from');
   await troupe(['down', '--keep-data', '--directory', at('n2')]);
   const back = await join('node', 'n2', '');
   expect([back.code, back.stderr, back.stdout.split('\n').slice(0, 2)]).toEqual([
     0,
     '',
     [
-      'node "n2" has joined before: it starts with its credential, as it was',
-      'node "n2" runs again in cluster "spec"',
+      'node "n2" has already joined: starting with its saved credential and settings',
+      'node "n2" has rejoined cluster "spec"',
     ],
   ]);
   // It is not the process before, which the cluster does not miss yet, that was heard.
@@ -194,7 +194,7 @@ test('a credential that is revoked is of no use, and a new token makes a new one
   );
   await troupe(['down', '--keep-data', '--directory', at('n2')]);
   expect((await join('node', 'n2', '')).stderr).toBe(
-    'Error from server (Unauthorized): the credential of node "n2" is not good any more: join with a new token\n',
+    'Error from server (Unauthorized): the credential of node "n2" is no longer valid: join with a new token\n',
   );
   const again = await cluster.troupe('credential', 'revoke', 'node/n2', '--directory', cluster.directory);
   expect(again.stderr).toBe('Error from server (NotFound): no node "n2" has joined\n');

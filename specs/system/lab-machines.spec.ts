@@ -201,7 +201,7 @@ test('what cannot be is said, and a second lab of that name is refused', async (
   const again = await troupe(['lab', 'up', ...own]);
   expect([again.code, again.stdout.split('\n')[0]]).toEqual([
     0,
-    `lab "${lab.name}" is up already: ${lab.plan.directory}`,
+    `lab "${lab.name}" is already up: ${lab.plan.directory}`,
   ]);
   const larger = await troupe(['lab', 'up', '--nodes', '5', ...own]);
   expect([larger.code, larger.stdout, larger.stderr]).toEqual([

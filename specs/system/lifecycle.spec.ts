@@ -146,7 +146,7 @@ test('a simulated cluster runs without root and without /proc', async () => {
   const state = join(home, '.local/state/troupe/dev');
   try {
     expect(await asUser('up -d --runtime simulated')).toContain(`is up: ${state}`);
-    expect(await asUser('up -d')).toContain('is up already');
+    expect(await asUser('up -d')).toContain('is already up');
     await asUser('apply -f examples/nginx-pod.yaml');
     await until('the pod runs', async () => (await asUser('get pods')).includes('Running') || undefined);
     await asUser('stop');

@@ -128,7 +128,7 @@ test('troupe doctor on a node reaches the server, though the node may not ask wh
   const own = { cluster: CLUSTER, directory: join(directory, 'n1'), contextFile, env: process.env };
   const checks = await natsChecks(realProbe(), { ...own, clock, signal });
   const reason =
-    "this credential may not ask: run troupe doctor where an administrator's or a host's context is";
+    "this credential lacks permission: run troupe doctor with an administrator's or a host's context";
   expect(checks.slice(-2)).toEqual([
     { name: 'server', verdict: 'ok', found: `reached at ${server.url}` },
     { name: 'durability', verdict: 'ok', found: reason },

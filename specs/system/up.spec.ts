@@ -56,7 +56,7 @@ test('up, a pod that serves its page, the table, up again, down: nothing is left
     const again = await cluster.up();
     expect([again.code, again.stdout.split('\n')[0]]).toEqual([
       0,
-      `cluster "spec" is up already: ${cluster.directory}`,
+      `cluster "spec" is already up: ${cluster.directory}`,
     ]);
     const modes = await Promise.all(
       ['', 'context.json', 'up.json', 'up.log', 'node'].map(async (name) =>

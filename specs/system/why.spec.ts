@@ -115,7 +115,7 @@ test('spread over the zones, and a running pod says what was decided', async () 
   expect(Object.keys(report.decided!.scores)).toContain(report.nodeName);
   const { stdout } = await cluster.troupe('why', 'even-1');
   expect(stdout).toMatch(
-    /^Pod default\/even-1 is Running on z\d\.\nPlaced at 20.*: \d of 4 nodes might take it/,
+    /^Pod default\/even-1 is Running on z\d\.\nScheduled at 20.*: \d of 4 nodes were feasible/,
   );
 }, 60_000);
 

@@ -60,7 +60,7 @@ test.each([['not json: secret'], ['[]'], ['{"server": 1, "cluster": "dev"}'], ['
     await writeFile(path, text, { mode: 0o600 });
     await expect(loadContext(path)).rejects.toMatchObject({
       code: 'SETUP',
-      message: `the context file ${path} does not hold {server, cluster} and {creds, ca} or {user, pass}`,
+      message: `the context file ${path} does not contain {server, cluster} and {creds, ca} or {user, pass}`,
     });
   },
 );

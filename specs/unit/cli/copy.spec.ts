@@ -102,7 +102,7 @@ test.each([
     ],
   ],
 ])('a name that leads out is refused: %j', async (entries) => {
-  await expect(unpack(archiveOf(entries))).rejects.toThrow(/the archive from the container is refused/);
+  await expect(unpack(archiveOf(entries))).rejects.toThrow(/rejected the archive from the container/);
   expect(existsSync(join(place, 'evil'))).toBe(false);
 });
 
@@ -122,7 +122,7 @@ test('nothing is written through a link that was there', async () => {
   mkdirSync(join(place, 'outside'));
   mkdirSync(join(place, 'out'));
   symlinkSync(join(place, 'outside'), join(place, 'out/door'));
-  await expect(unpack(archiveOf([{ name: 'top/door/evil', body: 'x' }]))).rejects.toThrow(/is a link/);
+  await expect(unpack(archiveOf([{ name: 'top/door/evil', body: 'x' }]))).rejects.toThrow(/is a symlink/);
   expect(readdirSync(join(place, 'outside'))).toEqual([]);
   writeFileSync(join(place, 'outside/file'), 'theirs');
   symlinkSync(join(place, 'outside/file'), join(place, 'out/file'));
@@ -150,7 +150,7 @@ test('a second name of a file becomes a file, and one of a file outside is refus
   );
   expect(readFileSync(join(place, 'out/two'), 'utf8')).toBe('x');
   const outside = archiveOf([{ name: 'top/three', type: 'link', linkname: '../../etc/passwd' }]);
-  await expect(unpack(outside)).rejects.toThrow(/refused/);
+  await expect(unpack(outside)).rejects.toThrow(/rejected/);
 });
 
 test('devices are left out', async () => {

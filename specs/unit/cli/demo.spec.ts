@@ -19,7 +19,7 @@ test.each<[Message, string]>([
   [message('troupe.t.api.apply.pods.default.web', {}, 'client'), 'you → the API: apply pods.default.web'],
   [
     message('troupe.t.node.n1.offer', { name: 'web' }, 'pods.default.web'),
-    'pod web → node n1: may I come to you?',
+    'pod web → node n1: reserve resources',
   ],
   [
     message(
@@ -27,7 +27,7 @@ test.each<[Message, string]>([
       { pod: { metadata: { name: 'web' }, spec: { containers: [{ image: 'nginx' }] } } },
       'pods.default.web',
     ),
-    'pod web → node n1: run me: nginx',
+    'pod web → node n1: run: nginx',
   ],
   [
     message(

@@ -3,7 +3,7 @@ import type { Probe } from '../../../cli/doctor/check.ts';
 import { firewallChecks } from '../../../cli/doctor/firewall-checks.ts';
 
 const PODS = '10.244.0.0/16';
-const FINE = [{ name: 'firewall', verdict: 'ok', found: 'no policy drops packets of pods' }];
+const FINE = [{ name: 'firewall', verdict: 'ok', found: 'no policy drops pod traffic' }];
 
 /** Programs with what they print, by their command lines; what is not here is not installed. */
 function machine(said: Readonly<Record<string, string>>, legacyTables?: string): Probe {
@@ -64,7 +64,7 @@ test('Docker has it drop what is forwarded: the cure accepts pods, and is seen',
     {
       name: 'firewall',
       verdict: 'warning',
-      found: `ip filter FORWARD drops by its policy, and no rule accepts all from and to ${PODS}: pods and Services may be silent`,
+      found: `ip filter FORWARD has a drop policy, and no rule accepts all traffic from and to ${PODS}: pods and Services may be unreachable`,
       cure: `nft insert rule ip filter FORWARD ip saddr ${PODS} accept && nft insert rule ip filter FORWARD ip daddr ${PODS} accept`,
     },
   ]);
@@ -138,7 +138,7 @@ test('nft does not show tables of iptables-legacy; they are asked for only where
   const [check] = await firewallChecks(machine(said, 'nat\nfilter\n'));
   expect(check).toMatchObject({
     verdict: 'warning',
-    found: expect.stringMatching(/^iptables-legacy FORWARD drops by its policy, /),
+    found: expect.stringMatching(/^iptables-legacy FORWARD has a drop policy, /),
     cure: `iptables-legacy -I FORWARD -s ${PODS} -j ACCEPT && iptables-legacy -I FORWARD -d ${PODS} -j ACCEPT`,
   });
   const cured = `${policies}-A FORWARD -d ${PODS} -j ACCEPT\n-A FORWARD -s ${PODS} -j ACCEPT\n${rules}`;

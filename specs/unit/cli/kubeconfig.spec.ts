@@ -59,7 +59,7 @@ test('the command prints it or where it is, and says who writes it', async () =>
   const missing = await rig.run(`kubeconfig --directory ${directory}`);
   expect([missing.code, missing.err]).toEqual([
     1,
-    expect.stringContaining('hosts that have the keys of the cluster'),
+    expect.stringContaining('hosts that have the cluster keys'),
   ]);
   writeFileSync(placeOf(directory).kubeconfig, 'kind: Config\n');
   expect((await rig.run(`kubeconfig --directory ${directory}`)).out).toBe('kind: Config\n');

@@ -22,7 +22,7 @@ test('a lab whose switch runs is up, one whose switch stands still was left behi
     {
       name: 'leftovers',
       verdict: 'warning',
-      found: 'lab "b-c", on whose switch nothing runs',
+      found: 'lab "b-c", whose network switch has no processes',
       cure: 'troupe lab down --name b-c',
     },
   ]);

@@ -16,13 +16,16 @@ afterEach(async () => {
 const usage = "\nSee 'troupe lab --help' for usage.\n";
 
 test.each([
-  ['lab', 'error: nothing is asked for: use one of up, down, status, '],
+  ['lab', 'error: a command is required: use one of up, down, status, '],
   ['lab fry', 'error: unknown command "fry": use one of up, down, status, '],
   ['lab up --nodes 0', `error: invalid argument "0" for "--nodes" flag: must be in range [1-50]${usage}`],
   ['lab up --nodes x', `error: invalid argument "x" for "--nodes" flag: must be in range [1-50]${usage}`],
   ['lab up --hosts 21', `error: invalid argument "21" for "--hosts" flag: must be in range [1-20]${usage}`],
-  ['lab up --name ../x', 'error: invalid --name "../x": up to 20 of a-z, 0-9 and \'-\', a letter first'],
-  ['lab up --image redis', 'error: invalid --image "redis": there are busybox, nginx'],
+  [
+    'lab up --name ../x',
+    'error: invalid --name "../x": use up to 20 characters from a-z, 0-9 and \'-\', starting with a letter',
+  ],
+  ['lab up --image redis', 'error: invalid --image "redis": use one of busybox, nginx'],
   ['lab up n1', 'error: unexpected arguments: n1'],
   ['lab status -o xml', 'error: unable to match a printer suitable for the output format "xml"'],
   ['lab status', 'error: there is no lab "lab" in '],

@@ -26,7 +26,7 @@ test.each([
   ],
   [
     { proxyMode: 'nftables', ipvsScheduler: 'rr' },
-    '--ipvs-scheduler is for ip_vs: leave out --proxy-mode nftables',
+    '--ipvs-scheduler applies only to ip_vs: omit --proxy-mode nftables',
   ],
 ])('%j is refused', (flags, message) => {
   expect(() => proxyOf(flags, 'up')).toThrow(message);

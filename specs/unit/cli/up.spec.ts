@@ -106,7 +106,7 @@ test('a bare machine: each thing that is missing has its cure', async () => {
   expect(found.get('ip_forward')).toMatchObject({ verdict: 'ok' });
   expect(found.get('ip_vs')).toMatchObject({
     verdict: 'ok',
-    found: 'not in the kernel: nftables leads Services, --proxy-mode ipvs is refused',
+    found: 'not in the kernel: Services use nftables, and --proxy-mode ipvs is unavailable',
   });
   expect(found.get('disk')).toMatchObject({
     verdict: 'warning',

@@ -39,7 +39,7 @@ test('a cluster nobody told of', async () => {
 test('a request under way ends when the user interrupts it', async () => {
   await rig.host.stop();
   const waiting = rig.begin('get pods --request-timeout 60s', { tty: true });
-  const told = 'Waiting for the cluster "dev" to answer; Ctrl-C ends the wait\n';
+  const told = 'Waiting for the cluster "dev" to respond; press Ctrl-C to cancel\n';
   expect(await waiting.printed(/Waiting/)).toBe(told);
   waiting.stop();
   expect(await waiting.outcome).toEqual({ code: 130, out: '', err: told });

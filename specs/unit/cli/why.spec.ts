@@ -54,8 +54,8 @@ test('a pod that was placed', () => {
   });
   expect(text.split('\n').slice(0, 4)).toEqual([
     'Pod default/web is Running on n1.',
-    'Placed at 2026-01-01T00:00:00Z: 2 of 3 nodes might take it, the best n1 188, n2 90',
-    'The others: 1 Too many pods',
+    'Scheduled at 2026-01-01T00:00:00Z: 2 of 3 nodes were feasible, top scores n1 188, n2 90',
+    'Other nodes: 1 Too many pods',
     'Now: 2/3 nodes are available',
   ]);
 });

@@ -180,9 +180,8 @@ describe('delete', () => {
       code: 1,
       out: 'pod "nginx-pod" deleted\n',
       err:
-        '\r\x1b[Kwaiting for pod "nginx-pod" to end (1s)\r\x1b[Kwaiting for pod "nginx-pod" to end ' +
-        '(2s)\r\x1b[K' +
-        'error: timed out waiting for the condition on pods/nginx-pod\n',
+        '\r[Kwaiting for pod "nginx-pod" to terminate (1s)\r[Kwaiting for pod "nginx-pod" to terminate ' +
+        '(2s)\r[Kerror: timed out waiting for the condition on pods/nginx-pod\n',
     });
     expect(await rig.run('delete pod nginx-pod --wait=false')).toMatchObject({ code: 0 });
   });

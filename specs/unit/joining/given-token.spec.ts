@@ -35,8 +35,8 @@ test.each([
 test.each([
   [{ token: text, tokenFile: 'x' }, {}, '--token and --token-file cannot be used together'],
   [{}, {}, 'a token is needed: --token-file FILE, --token - or TROUPE_TOKEN'],
-  [{ token: '-' }, { input: 'x'.repeat(70_000) }, 'standard input is not a token: it does not end'],
-  [{ token: 'x' }, {}, 'this is not a token: it is one line of text that troupe token create prints'],
+  [{ token: '-' }, { input: 'x'.repeat(70_000) }, 'standard input is not a token: it is too long'],
+  [{ token: 'x' }, {}, 'this is not a token: expected the single line that troupe token create prints'],
 ] as const)('%j is refused', async (flags, io, message) => {
   await expect(givenToken(flags, ioOf(io), 'node')).rejects.toThrow(message);
 });

@@ -148,6 +148,6 @@ test('a token is one line and says again what it was made of; rubbish is refused
     `troupe1.${'x'.repeat(20_000)}`,
     tokenText({ ...token, servers: [] }),
   ]) {
-    expect(() => readTokenText(rubbish)).toThrow(/^this is not a token: it is one line of text/);
+    expect(() => readTokenText(rubbish)).toThrow(/^this is not a token: expected the single line/);
   }
 });

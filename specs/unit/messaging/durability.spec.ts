@@ -80,8 +80,8 @@ test('what to do about a missing system user is told beside it', () => {
     'missing',
   ).warnings.slice(-1);
   expect(durabilityCure(warning!)).toBe(
-    'upgrade the hosts that have the keys, and each other host gets one within the hour; ' +
-      'on your own NATS servers this delay is normal, and TROUPE_SYSTEM_USER only adds monitoring',
+    'upgrade the signing hosts, and the other hosts get a system user within an hour; on your own NATS ' +
+      'servers this delay is normal, and TROUPE_SYSTEM_USER only adds monitoring',
   );
 });
 

@@ -141,10 +141,10 @@ describe('cuts', () => {
       { from: 'n2', to: 'n1' },
       { from: 'n1', to: 's1' },
     ];
-    expect(words({ cuts })).toBe('nothing comes from n2, nothing gets to s1');
+    expect(words({ cuts })).toBe('cannot receive from n2, cannot send to s1');
     expect(words({ slow: { delayMs: 50, lossPercent: 0 } })).toBe('delay 50 ms');
     expect(words({ cuts: [{ from: '*', to: 'n1' }], slow: { delayMs: 0, lossPercent: 2.5 } })).toBe(
-      'nothing comes from all, loss 2.5 %',
+      'cannot receive from all, loss 2.5 %',
     );
     expect(words({ paused: ['agent', 'nats'], clockOffsetMs: -600_000, isDiskFull: true })).toBe(
       'agent is paused, nats is paused, clock -10m, disk is full',
