@@ -50,7 +50,6 @@ import { Rollouts } from './workload/deployment/rollouts.ts';
 import { Job } from './workload/job/actor.ts';
 import { Runs } from './workload/job/runs.ts';
 import { ReplicaSet } from './workload/set/actor.ts';
-import { Members } from './workload/set/members.ts';
 import { StatefulSet } from './workload/stateful/actor.ts';
 import { StatefulClaims } from './workload/stateful/claims.ts';
 import { ControllerRevisions, Histories } from './workload/upkeep/history.ts';
@@ -125,7 +124,6 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
     new Tenants(kernel, limits.checkMs),
     new Budgets(kernel, limits.checkMs),
     new Garbage(kernel, limits.checkMs),
-    new Members(kernel, limits.checkMs),
     new Rollouts(kernel, limits.checkMs),
     new DaemonNodes(kernel, limits.checkMs),
     new Runs(kernel, limits.checkMs),

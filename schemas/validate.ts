@@ -51,8 +51,11 @@ export function validate(
 }
 
 /** Checks that `after` may replace `before`; both as {@link validate} gave them. */
-export function validateUpdate(before: KubeObject, after: KubeObject): E.Either<TroupeError, KubeObject> {
-  const kind = kindOf(after);
+export function validateUpdate(
+  before: KubeObject,
+  after: KubeObject,
+  kind: Kind | undefined = kindOf(after),
+): E.Either<TroupeError, KubeObject> {
   if (kind === undefined) return E.left(noMatch(after.apiVersion, after.kind));
   const findings = new Findings(kind.confidential);
   checkMetadataUpdate(before.metadata, after.metadata, findings);

@@ -27,7 +27,12 @@ export interface ActivationHost {
   /** A commit has happened: index its deadlines, announce what is to be announced. */
   committed(activation: Activation, record: ActorRecord | undefined, revision: number): void;
   /** Performs one effect; never throws. */
-  perform(activation: Activation, effect: Effect, record: ActorRecord, revision: number): void;
+  perform(
+    activation: Activation,
+    effect: Effect,
+    record: ActorRecord,
+    revision: number,
+  ): Promise<void> | undefined;
   /** A message is given up on. */
   dead(id: ActorId, mail: Mail, error: TroupeError): void;
   quarantined(activation: Activation, record: ActorRecord, mail: Mail, error: Error): void;

@@ -30,6 +30,8 @@ import { checkFormer, isPartOf } from './carried-out.ts';
 import { claimedFor } from './claims.ts';
 import { announcement, DEADLINE, type Decision, decide, type Given, quarantined } from './decide.ts';
 import { type ActorDefinition, type ActorLimits, tellable } from './definition.ts';
+import { RECONCILE } from './dispatch/observation.ts';
+import { Reconciler } from './dispatch/reconciler.ts';
 import { Fences } from './fences.ts';
 import { HeldRecord } from './held-record.ts';
 import { type Mail, Mailbox } from './mailbox.ts';
@@ -57,6 +59,7 @@ export class Activation {
   private readonly supervision: Supervision;
   private readonly fences = new Fences();
   private readonly held: HeldRecord;
+  private reconciler: Reconciler | undefined;
   private working = false;
   private wasLoaded = false;
   private closed = false;
@@ -139,12 +142,13 @@ export class Activation {
     if (this.idle) this.host.rested(this);
   }
 
-  private async process(mail: Mail): Promise<void> {
+  private async process(received: Mail): Promise<void> {
     let removing: Decision | undefined;
     const { held } = this;
     let presumed = false;
     let isUnsure = false;
     for (let attempt = 1; ; attempt += 1) {
+      let mail = received;
       this.checkWanted(mail);
       if (!held.isKnown) {
         presumed = attempt === 1 && this.isSurelyNew(mail);
@@ -159,6 +163,10 @@ export class Activation {
       this.checkFence(mail);
       let decision: Decision;
       try {
+        if (mail.event.type === RECONCILE) {
+          this.reconciler ??= new Reconciler(this, this.host.view);
+          mail = this.reconciler.observe(mail, held.now, this.host.world.clock.now());
+        }
         const admitted = held.now ? undefined : await admissionOf(this.definition, mail, this.host);
         decision = this.decide(mail, { admitted });
         if (decision.object)
@@ -174,11 +182,7 @@ export class Activation {
       if (!decision.record) {
         // What was presumed and not put to the test of the compare-and-set is nothing to go on from.
         if (presumed) held.forget();
-        // A deadline that is not due, or no longer there: the index was wrong.
-        if (held.now && mail.event.type === DEADLINE) {
-          this.host.committed(this, held.now.record, held.now.revision);
-        }
-        return this.answer(mail, decision);
+        return this.answerUnchanged(mail, decision);
       }
       removing = decision.remove ? decision : undefined;
       try {
@@ -274,6 +278,15 @@ export class Activation {
   private answer(mail: Mail, decision: Decision, revision = this.held.now?.revision ?? 0): void {
     const value = decision.object ? present(decision.object, revision) : decision.value;
     mail.answer({ ok: true, value, headers: decision.headers });
+  }
+
+  private answerUnchanged(mail: Mail, decision: Decision): void {
+    const { now } = this.held;
+    // A deadline that is not due, or no longer there: the index was wrong.
+    if (now && mail.event.type === DEADLINE) this.host.committed(this, now.record, now.revision);
+    const effects = decision.effects.map((one) => this.host.perform(this, one, now!.record, now!.revision));
+    if (effects.length > 0) void this.reconciler!.replyAfter(mail, effects);
+    else this.answer(mail, decision);
   }
 
   /** The message is stored already: it came twice, or the reply to our write was lost. */

@@ -1,11 +1,13 @@
 // The activations of one host: found or made by identity, and dropped when their actor is settled and has been idle.
 // A settled actor outside memory costs nothing but its record.
+
 import { type ActorId, keyOf, shardOf } from '../../messaging/identity.ts';
 import type { Clock, Timer } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { Activation } from './activation.ts';
 import type { ActivationHost } from './activation-host.ts';
 import { type ActorDefinition, type ActorLimits, DEFAULT_LIMITS } from './definition.ts';
+import type { Registry } from './registry/registry.ts';
 import { Stepper } from './step.ts';
 
 interface Entry {
@@ -28,17 +30,23 @@ export class Catalog {
   private readonly waiting = new Map<number, () => void>();
   private sweeper: Timer | undefined;
 
-  constructor(host: ActivationHost, clock: Clock, definitions: readonly ActorDefinition[]) {
+  constructor(host: ActivationHost, clock: Clock, registry: Registry) {
     this.host = host;
     this.clock = clock;
-    for (const definition of definitions) {
-      const limits = { ...DEFAULT_LIMITS, ...definition.limits };
-      this.kinds.set(definition.kind.plural, {
-        definition,
-        stepper: new Stepper(definition.machine),
-        limits,
-      });
-    }
+    for (const definition of registry.all) this.register(definition);
+    registry.onChange((plural) => {
+      // Senders of the messages that wait retry, and reach an activation of the new definition.
+      for (const activation of this.activations.values())
+        if (activation.id.plural === plural) this.end(activation);
+      const definition = registry.get(plural);
+      if (definition) this.register(definition);
+      else this.kinds.delete(plural);
+    });
+  }
+
+  private register(definition: ActorDefinition): void {
+    const limits = { ...DEFAULT_LIMITS, ...definition.limits };
+    this.kinds.set(definition.kind.plural, { definition, stepper: new Stepper(definition.machine), limits });
   }
 
   get size(): number {

@@ -1,6 +1,7 @@
 // The decision on one message, from the record before to the record after: verbs of the API, deadlines, and the kind's
 // own events, all through one door. Pure but for the stepper it is handed; throws operating errors for the sender and
 // lets the machine's own exceptions through for supervision.
+
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError, HEADER } from '../../messaging/envelope.ts';
 import type { ActorId } from '../../messaging/identity.ts';
@@ -11,10 +12,12 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { Admitted } from './admission.ts';
 import type { ActorDefinition } from './definition.ts';
+import { RECONCILE } from './dispatch/observation.ts';
 import type { Mail } from './mailbox.ts';
+import { sameJson } from './merge.ts';
 import { type ActorRecord, type ActorState, fencesAfter, requestsAfter, stateOf } from './record.ts';
 import { deadlinesHere, isAhead } from './set-clocks.ts';
-import type { Effect, Step, Stepper } from './step.ts';
+import type { Effect, State, Step, Stepper } from './step.ts';
 import { notFound, performVerb, VERBS, type Verb, type VerbOutcome, type VerbRequest } from './verbs.ts';
 
 export interface Loaded {
@@ -89,6 +92,7 @@ export function isVerb(event: AnyEventObject): boolean {
 export function decide(mail: Mail, loaded: Loaded | undefined, context: DecideContext): Decision {
   const verb = VERB_EVENTS.get(mail.event.type);
   if (verb) return decideVerb(verb, mail, loaded, context);
+  if (mail.event.type === RECONCILE) return nothing(undefined);
   if (!loaded) {
     const { absent } = context.definition;
     if (!absent) throw notFound(context.id);
@@ -98,12 +102,20 @@ export function decide(mail: Mail, loaded: Loaded | undefined, context: DecideCo
   if (held) throw new TroupeError('QUARANTINED', `the actor is held since ${held.since}: ${held.message}`);
   if (mail.event.type === WAKE) return nothing(undefined);
   if (mail.event.type === DEADLINE) return decideDeadline(mail, loaded, context);
-  const internal = KERNEL_EVENTS.has(mail.event.type);
+  const internal = mail.isObserved || KERNEL_EVENTS.has(mail.event.type);
   const event = internal ? mail.event : context.definition.decodeEvent(mail.event);
-  const step = context.stepper.step(stateOf(loaded.record), { ...event, at: context.nowMs });
+  const state = stateOf(loaded.record);
+  const step = context.stepper.step(state, { ...event, at: context.nowMs });
+  if (mail.isObserved && isSameState(state, step)) return { ...nothing(undefined), effects: step.effects };
   const value = context.definition.answer?.(event, loaded.record, step.context) ?? { accepted: step.changed };
   if (!step.changed) return nothing(value);
   return { ...settle(loaded.record, step, mail, context), object: undefined, value };
+}
+
+/** A commit triggers the next reconcile, so a reconcile that changes nothing must not commit. */
+function isSameState(before: State, step: Step): boolean {
+  if (step.arm.size > 0) return false;
+  return !step.changed || (sameJson(before.value, step.value) && sameJson(before.context, step.context));
 }
 
 function nothing(value: unknown): Decision {

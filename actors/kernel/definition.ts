@@ -8,13 +8,15 @@ import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Admission } from './admission.ts';
 import type { Claim } from './claims.ts';
+import type { Observe } from './dispatch/observation.ts';
+import type { Owns, Watch } from './dispatch/watch.ts';
 import type { Host } from './host.ts';
 import type { KernelLimits } from './limits.ts';
 import type { ActorRecord } from './record.ts';
 import type { Sender } from './router.ts';
 import type { State } from './step.ts';
 import type { RecordUpgrade } from './versions.ts';
-import type { View } from './view.ts';
+import type { Seen, View } from './view.ts';
 
 /** What every machine of the kernel keeps in its context; the rest is the kind's own. */
 export interface ActorContext {
@@ -97,6 +99,14 @@ export interface ActorDefinition {
   /** Reads an event from the wire; throws BAD_REQUEST or INVALID. */
   readonly decodeEvent: (value: unknown) => AnyEventObject;
   readonly effects: Readonly<Record<string, PerformEffect>>;
+  /** Kinds whose objects an actor controls. It reconciles when one of them changes. */
+  readonly owns?: readonly Owns[];
+  /** Other objects that an actor depends on. */
+  readonly watches?: readonly Watch[];
+  /** Turns what the actor owns and watches into an event for its machine. */
+  readonly observe?: Observe;
+  /** A cheap filter on the stored record, before any upgrade. When it is false no reconcile message is sent. */
+  readonly needsReconcile?: (entry: Seen, view: View) => boolean;
   /** The object's status, worked out from the state at every commit. */
   readonly status?: (state: State) => Record<string, unknown> | undefined;
   /** What the sender of an event is told, by the record before and the context after it; default `{ accepted }`. */

@@ -17,11 +17,10 @@ import type { Bucket, Headers, Message, Subscription } from '../../messaging/por
 import { type ApiAddress, parseApi } from '../../messaging/subjects.ts';
 import { checkedOptions, deleteOptionsOf } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { eventKind } from '../../schemas/event.ts';
 import type { Kind } from '../../schemas/kinds.ts';
-import { KINDS } from '../../schemas/kinds.ts';
 import { VERSION } from '../../schemas/version.ts';
 import type { Done } from './asking.ts';
-import type { ActorDefinition } from './definition.ts';
 import type { Host } from './host.ts';
 import { respond } from './letters.ts';
 import { criteriaOf } from './listing.ts';
@@ -39,7 +38,6 @@ import { checkDepth, notFound, VERBS } from './verbs.ts';
 export interface DoorOptions {
   readonly host: Host;
   readonly events: Bucket;
-  readonly definitions: readonly ActorDefinition[];
   /** Without them nodes are not served. */
   readonly nodeRules?: NodeRules;
 }
@@ -52,8 +50,6 @@ const SMALL_REQUEST_BYTES = 16 * 1024;
 
 export class Door {
   private readonly options: DoorOptions;
-  private readonly kinds: ReadonlyMap<string, Kind>;
-  private readonly written: ReadonlySet<string>;
   /** Verbs that only some kinds have. */
   private readonly own: ReadonlySet<string>;
   private readonly closing = sharedEnding();
@@ -66,13 +62,7 @@ export class Door {
   constructor(options: DoorOptions) {
     this.options = options;
     this.reads = new Reads(options.host, options.events);
-    const served = [
-      ...options.definitions.map(({ kind }) => kind),
-      ...KINDS.filter((k) => k.plural === 'events'),
-    ];
-    this.kinds = new Map(served.map((kind) => [kind.plural, kind]));
-    this.written = new Set(options.definitions.map(({ kind }) => kind.plural));
-    this.own = new Set(options.definitions.flatMap(({ verbs = {} }) => Object.keys(verbs)));
+    this.own = new Set(options.host.registry.all.flatMap(({ verbs = {} }) => Object.keys(verbs)));
   }
 
   async open(): Promise<void> {
@@ -107,11 +97,6 @@ export class Door {
     this.service?.unsubscribe();
     this.closing.abort();
     this.reads.close();
-  }
-
-  pluralOfKind(kind: string): string | undefined {
-    for (const known of this.kinds.values()) if (known.kind === kind) return known.plural;
-    return undefined;
   }
 
   private begin(message: Message): void {
@@ -196,7 +181,7 @@ export class Door {
   }
 
   private kindOf({ plural, namespace, name, verb }: ApiAddress): Kind {
-    const kind = this.kinds.get(plural);
+    const kind = plural === eventKind.plural ? eventKind : this.options.host.registry.get(plural)?.kind;
     if (!kind) throw new TroupeError('UNSUPPORTED', `the server doesn't have a resource type "${plural}"`);
     if (!kind.namespaced && namespace !== '') {
       throw new TroupeError('BAD_REQUEST', `${plural} are not namespaced: the namespace must be "_"`);
@@ -216,8 +201,8 @@ export class Door {
 
   /** A verb that only kinds have that say so. */
   private async performOwn({ verb, ...id }: ApiAddress, message: Message, options: Options): Promise<Reply> {
-    const { definitions, host } = this.options;
-    const perform = definitions.find(({ kind }) => kind.plural === id.plural)?.verbs?.[verb];
+    const { host } = this.options;
+    const perform = host.registry.get(id.plural)?.verbs?.[verb];
     if (!perform) throw new TroupeError('UNSUPPORTED', `${id.plural} have no ${verb}`);
     const body = decode(message.data);
     checkDepth(body);
@@ -231,7 +216,7 @@ export class Door {
     options: Record<string, unknown>,
   ): Promise<void> {
     const { host } = this.options;
-    if (!this.written.has(kind.plural)) {
+    if (!host.registry.get(kind.plural)) {
       throw new TroupeError('UNSUPPORTED', `${kind.plural} cannot be written through the API`);
     }
     // Paused or cut off until now: what came meanwhile was asked of others, too, and may have been undone since.
@@ -278,7 +263,7 @@ export class Door {
     const { view, bucket } = this.options.host;
     const { plural, namespace, name } = made;
     const id = { plural: 'namespaces', namespace: '', name: namespace };
-    if (!this.written.has('namespaces')) return;
+    if (!this.options.host.registry.get('namespaces')) return;
     const entry = view.get(keyOf(id)) ? undefined : await bucket.get(keyOf(id));
     const record =
       view.get(keyOf(id))?.record ?? (entry?.operation === 'put' && decodeRecord(entry.value, entry.key));

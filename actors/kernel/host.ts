@@ -15,6 +15,7 @@ import { backlogLimits } from './backlog.ts';
 import { Catalog } from './catalog.ts';
 import { Deadlines, type DeadlinesHost } from './deadlines.ts';
 import type { ActorDefinition } from './definition.ts';
+import { Dispatcher } from './dispatch/dispatcher.ts';
 import { Door } from './door.ts';
 import { type HostBuckets, type OpenBuckets, openBuckets } from './host-buckets.ts';
 import { Hosts } from './hosts.ts';
@@ -28,6 +29,7 @@ import type { NodeRulesOf } from './node-rules.ts';
 import { Notes } from './notes.ts';
 import { Performer } from './performer.ts';
 import type { ActorRecord } from './record.ts';
+import { Registry } from './registry/registry.ts';
 import { Router, type Sender } from './router.ts';
 import { Shards } from './shards.ts';
 import type { Effect } from './step.ts';
@@ -63,6 +65,8 @@ export class Host implements ActivationHost, DeadlinesHost {
   readonly bucket: Bucket;
   readonly notes: Notes;
   readonly router: Router;
+  readonly registry: Registry;
+  private readonly dispatcher: Dispatcher;
   private readonly incarnation: string;
   private readonly catalog: Catalog;
   private readonly deadlines: Deadlines;
@@ -107,15 +111,11 @@ export class Host implements ActivationHost, DeadlinesHost {
     const newId = () => this.nextId();
     this.router = new Router({ bus, clock, subjects: this.subjects, limits, newId });
     this.view = new View({ bucket: new CompactedLog(this.bucket), clock, trace, ...backlogLimits(limits) });
-    this.notes = new Notes({
-      bucket: buckets.events,
-      clock,
-      trace,
-      component: 'troupe-host',
-      instance: name,
-      inFlight: limits.notesInFlight,
-    });
-    this.catalog = new Catalog(this, clock, options.definitions);
+    const source = { component: 'troupe-host', instance: name, inFlight: limits.notesInFlight };
+    this.notes = new Notes({ ...source, bucket: buckets.events, clock, trace });
+    this.registry = new Registry(options.definitions);
+    this.catalog = new Catalog(this, clock, this.registry);
+    this.dispatcher = new Dispatcher(this);
     this.deadlines = new Deadlines(clock, this);
     const onChange = () => this.shards?.consider();
     const shared = { clock, trace, host: name, incarnation: this.incarnation, limits, onChange };
@@ -144,6 +144,7 @@ export class Host implements ActivationHost, DeadlinesHost {
       signal: this.stopping.signal,
       has: (shard) => this.shards.has(shard),
       listen: (shard) => this.mailroom.listen(shard),
+      reconcile: (key) => this.dispatcher.enqueue(key),
       nextId: newId,
     });
     this.asking = new Asking(this, this.catalog);
@@ -153,14 +154,14 @@ export class Host implements ActivationHost, DeadlinesHost {
       signal: this.stopping.signal,
       deliver: (id, event, uid) => this.deliverResult(id, event, uid),
       owns: (id) => this.owns(id),
-      pluralOf: (kind) => this.door?.pluralOfKind(kind),
+      registry: this.registry,
     });
     const rules = options.nodeRules?.({ view, bucket: this.bucket });
     const deliver = (id: ActorId, mail: Mail) => this.catalog.activate(id).deliver(mail);
     this.mailroom = new Mailroom({ bus, clock, trace, subjects, rules, newId, deliver });
     const shape = { cluster, shards: limits.shards, networks: options.networks };
     this.nodeDesk = rules && new NodeDesk({ bus, trace, subjects, rules, shape });
-    const door = { host: this, events: buckets.events, definitions: options.definitions, nodeRules: rules };
+    const door = { host: this, events: buckets.events, nodeRules: rules };
     this.door = options.door === false ? undefined : new Door(door);
   }
 
@@ -218,6 +219,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.view.onChange((change) => this.noticed(change));
     const { limits, subjects, name: host } = this;
     await Promise.all([this.view.start(), untilNameIsFree({ ...this.world, subjects, host, limits })]);
+    this.dispatcher.start();
     this.hosts.start();
     await this.leases.start();
     await this.shards.balance();
@@ -265,6 +267,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   }
 
   private close(): void {
+    this.dispatcher.stop();
     this.tenure.close();
     this.nodeDesk?.stop();
     this.deadlines.stop();
@@ -306,8 +309,13 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.deadlines.set(activation.key, record, revision);
   }
 
-  perform(activation: Activation, effect: Effect, record: ActorRecord, revision: number): void {
-    this.performer.perform(activation, effect, record, revision);
+  perform(
+    activation: Activation,
+    effect: Effect,
+    record: ActorRecord,
+    revision: number,
+  ): Promise<void> | undefined {
+    return this.performer.perform(activation, effect, record, revision);
   }
 
   dead(id: ActorId, mail: Mail, error: TroupeError): void {

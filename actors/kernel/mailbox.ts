@@ -22,6 +22,8 @@ export interface Mail {
   readonly options?: Readonly<Record<string, unknown>>;
   /** Its size on the bus. Absent for mail from this host, which bounds the bytes of API requests itself. */
   readonly sizeBytes?: number;
+  /** The event comes from the kind's own `observe`, not from the wire. */
+  readonly isObserved?: boolean;
   answer(answer: Answer): void;
 }
 

@@ -1,5 +1,6 @@
 // Performs what actors ask for after their commits: effects, facts, dead letters, the news of a quarantine. It decides
 // nothing and never throws; what an effect came to goes back to the actor as an event.
+
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError, encode, statusOf } from '../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
@@ -16,6 +17,7 @@ import type { Mail } from './mailbox.ts';
 import { epochOf } from './node-rules.ts';
 import type { Notes } from './notes.ts';
 import type { ActorRecord } from './record.ts';
+import type { Registry } from './registry/registry.ts';
 import type { Router } from './router.ts';
 import type { Effect } from './step.ts';
 import type { View } from './view.ts';
@@ -35,7 +37,7 @@ export interface PerformerOptions {
   readonly deliver: (id: ActorId, event: AnyEventObject, uid: string | undefined) => void;
   /** False when this host may not act for the actor any more. */
   readonly owns: (id: ActorId) => boolean;
-  readonly pluralOf: (kind: string) => string | undefined;
+  readonly registry: Registry;
 }
 
 export class Performer {
@@ -49,7 +51,12 @@ export class Performer {
     this.facts = new Facts({ bus, clock, subjects, source: `troupe/${cluster}/${name}` });
   }
 
-  perform(activation: Activation, effect: Effect, record: ActorRecord, revision: number): void {
+  perform(
+    activation: Activation,
+    effect: Effect,
+    record: ActorRecord,
+    revision: number,
+  ): Promise<void> | undefined {
     if (effect.type === 'announce') {
       const { fact, ...more } = effect.params as { fact: string };
       this.tell(activation.key, () => this.facts.announce(activation.id, fact, record, revision, more));
@@ -67,7 +74,7 @@ export class Performer {
     const { uid } = record.object.metadata;
     const scope = this.scope(activation, record, revision);
     // What it came to is in the mailbox before it counts as ended.
-    void this.run(activation, effect, uid, () => perform(effect.params, scope)).finally(end);
+    return this.run(activation, effect, uid, () => perform(effect.params, scope)).finally(end);
   }
 
   private async run(
@@ -142,11 +149,13 @@ export class Performer {
     this.options.notes.note(involved(record), { type: 'Warning', reason: 'Quarantined', message });
     const { namespace = '', ownerReferences = [] } = record.object.metadata;
     for (const owner of ownerReferences) {
-      const plural = this.options.pluralOf(owner.kind);
+      const { plural, namespaced } = this.options.registry.ofType(owner)?.kind ?? {};
       if (!plural) continue;
       const event = { type: CHILD_QUARANTINED, child: activation.key, message: error.message };
       this.options.router
-        .ask({ plural, namespace, name: owner.name }, event, { from: activation.key })
+        .ask({ plural, namespace: namespaced ? namespace : '', name: owner.name }, event, {
+          from: activation.key,
+        })
         .catch((fault) => this.options.world.trace.log('warn', 'owner not told', { message: String(fault) }));
     }
   }

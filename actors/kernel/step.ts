@@ -64,9 +64,9 @@ export class Stepper<Context = any, Event extends AnyEventObject = AnyEventObjec
     };
   }
 
-  /** The machine's first state, entered with `context` merged over the static one. */
+  /** The machine's first state, entered with `context` as its input and merged over its own. */
   start(context: Partial<Context>): Step<Context> {
-    this.first ??= this.initial();
+    if (!this.first || typeof this.machine.config.context === 'function') this.first = this.initial(context);
     const snapshot = this.resolve({
       value: this.first.value,
       context: { ...this.first.context, ...context },
@@ -74,8 +74,9 @@ export class Stepper<Context = any, Event extends AnyEventObject = AnyEventObjec
     return this.read(snapshot, true, entryActions(snapshot));
   }
 
-  private initial(): State<Context> {
-    const { status, error, value, context } = this.machine.getInitialSnapshot(this.scope, undefined);
+  private initial(input: Partial<Context>): State<Context> {
+    this.asked = [];
+    const { status, error, value, context } = this.machine.getInitialSnapshot(this.scope, input);
     if (status === 'error') throw error;
     return { value, context };
   }
@@ -87,7 +88,7 @@ export class Stepper<Context = any, Event extends AnyEventObject = AnyEventObjec
     this.asked = [];
     const after = this.machine.transition(before, event, this.scope) as AnyMachineSnapshot;
     if (after.status === 'error') throw after.error;
-    return this.read(after, after !== before, this.asked);
+    return this.read(after, after !== before || this.asked.length > 0, this.asked);
   }
 
   /** True when some state of the machine has an answer to this type of event. */

@@ -19,6 +19,8 @@ export interface TenureOptions {
   /** True while the shard is held. */
   readonly has: (shard: number) => boolean;
   readonly listen: (shard: number) => Subscription;
+  /** Has an actor reconcile: the last owner of its shard may have had changes queued for it. */
+  readonly reconcile: (key: string) => void;
   readonly nextId: () => string;
 }
 
@@ -92,6 +94,7 @@ export class Tenure {
       const { actor } = seen.record;
       deadlines.set(seen.key, seen.record, seen.revision);
       if (!actor.settled && !actor.quarantine && !this.finished.has(shard)) wanting.push(id);
+      this.options.reconcile(seen.key);
       seen.compact();
     }
     this.wake(wanting);

@@ -66,6 +66,7 @@ export class View {
   private readonly options: ViewOptions;
   private readonly kinds = new Map<string, Map<string, Seen>>();
   private readonly listeners = new Set<(change: Change) => void>();
+  private readonly lastListeners = new Set<(change: Change) => void>();
   private readonly waiting: { revision: number; wake: () => void }[] = [];
   private readonly stopping = new AbortController();
   private readonly gapListeners = new Set<() => void>();
@@ -149,6 +150,11 @@ export class View {
   onChange(listener: (change: Change) => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
+  }
+
+  /** Like `onChange`, but called after those listeners, when every index has taken the change in. */
+  afterChange(listener: (change: Change) => void): void {
+    this.lastListeners.add(listener);
   }
 
   /** The same for these kinds alone, and first for each record that is there, as if it had just come. */
@@ -270,7 +276,7 @@ export class View {
   private tell(change: Change): void {
     if (this.whole)
       this.backlog.push(pluralOf(change.key), { ...change, atMs: this.options.clock.monotonic() });
-    for (const listener of this.listeners) {
+    for (const listener of [...this.listeners, ...this.lastListeners]) {
       try {
         listener(change);
       } catch (error) {

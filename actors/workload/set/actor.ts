@@ -1,23 +1,40 @@
-// The actor of a ReplicaSet: its machine, events, effects and status tied together for the kernel.
-
-import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
-import { validateUpdate } from '../../../schemas/validate.ts';
+// The ReplicaSet kind.
+import { podKind } from '../../../schemas/pod/kind.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
-import { defineActor } from '../../kernel/definition.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { renameStates } from '../../kernel/registry/rename-states.ts';
+import { changeOwnership } from '../adoption.ts';
 import { limitReplicas } from '../limits.ts';
+import { end, makePods, podOf } from '../pods.ts';
 import { scale } from '../scale.ts';
-import { setEffects } from './effects.ts';
 import { SetTold } from './events.ts';
-import { replicaSetMachine } from './machine.ts';
+import { replicaSetMachine, stateFor } from './machine.ts';
+import { adoption, observePods, podSummary } from './observe.ts';
 import { setStatus } from './status.ts';
 
-export const ReplicaSet = defineActor({
-  kind: replicaSetKind,
+export const ReplicaSet = defineKind({
+  schema: replicaSetKind,
   machine: replicaSetMachine,
-  decodeEvent: (value) => decodeOrThrow(SetTold, value, 'an event for a ReplicaSet'),
-  effects: setEffects,
+  events: SetTold,
+  owns: [{ kind: podKind, summary: podSummary }],
+  watches: [adoption.orphans],
+  observe: observePods,
+  effects: {
+    async createPods({ names }, scope) {
+      const { object } = scope;
+      const failed = await makePods(names, (name) => podOf(object, name, object.spec!.template), scope);
+      return failed && { type: 'replicaset.unmade', ...failed };
+    },
+    deletePods: end,
+    changeOwnership,
+  },
   status: setStatus,
   verbs: { scale },
   checkLimits: limitReplicas(replicaSetKind),
-  checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
+  upgrades: [
+    renameStates({
+      up: { working: 'scaling', resting: stateFor },
+      down: { scaling: 'working', progressing: 'resting', available: 'resting', failing: 'resting' },
+    }),
+  ],
 });

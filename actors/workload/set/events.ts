@@ -1,6 +1,8 @@
 // What a ReplicaSet hears, beside the kernel's own events. Wire codec and machine event in one.
+
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
+import type { OwnershipChanged } from '../adoption.ts';
 
 const Member = t.type(
   {
@@ -61,8 +63,4 @@ export type SetOrdered = t.TypeOf<typeof SetOrdered>;
 
 export const SetTold = t.union([SetCounted, SetUnmade, SetOrdered]);
 
-/** Every event also carries `at`, epoch milliseconds, given by the kernel. */
-export type SetEvent = { readonly at: number } & (
-  | t.TypeOf<typeof SetTold>
-  | { readonly type: 'object.changed' | 'object.deleted' | 'effect.failed' | 'replicaset.again' }
-);
+export type SetEvent = t.TypeOf<typeof SetTold> | OwnershipChanged | { readonly type: 'replicaset.again' };

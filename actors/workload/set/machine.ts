@@ -1,99 +1,103 @@
-// The decisions of a ReplicaSet: a count of its pods comes in, and it asks for those that are missing and ends those
-// that are too many. It never touches the world.
-import { assign, cancel, enqueueActions, raise, setup } from 'xstate';
-import type { KubeObject } from '../../../schemas/object.ts';
-import type { Occurrence } from '../../kernel/definition.ts';
+// The decisions of a ReplicaSet: it creates the pods that are missing and deletes those that are too many.
+import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../kernel/limits.ts';
-import type { SetCounted, SetEvent, SetUnmade } from './events.ts';
+import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
+import type { OwnershipChanged } from '../adoption.ts';
+import { REPEAT_MS } from '../batches.ts';
+import type { SetEvent } from './events.ts';
 import { isOrder, obeyed } from './orders.ts';
 import { FIRST_RETRY_MS, isNews, MOST_RETRY_MS, NOT_COUNTED, planOf, type SetContext } from './plan.ts';
 
+const STATES = ['scaling', 'progressing', 'available', 'failing'] as const;
+type SetState = (typeof STATES)[number];
+
+export function stateFor({ object, making, ending, failure, tally }: SetContext): SetState {
+  if (making.length > 0 || Object.keys(ending).length > 0) return 'scaling';
+  if (failure) return 'failing';
+  return tally.generation > 0 && tally.available === (object.spec?.replicas ?? 1)
+    ? 'available'
+    : 'progressing';
+}
+
+/** Transitions from one state to whichever other state the context calls for. */
+const leave = (state: SetState) =>
+  STATES.filter((target) => target !== state).map((target) => ({
+    target,
+    guard: { type: 'is' as const, params: target },
+  }));
+
 export const replicaSetMachine = setup({
-  types: { context: {} as SetContext, events: {} as SetEvent, tags: {} as 'settled' },
+  types: machineTypes<SetContext, SetEvent>(),
   actions: {
-    make: (() => {}) as (arg: unknown, params: { names: readonly string[] }) => void,
-    end: (() => {}) as (arg: unknown, params: { pods: Readonly<Record<string, string>> }) => void,
-    note: (() => {}) as (arg: unknown, params: Occurrence) => void,
-    count: assign(({ context, event }) => replaced(planOf(context, event as never).context)),
-    /** What was asked for before is not asked for again with each count. */
-    countAndAsk: enqueueActions(({ context, event, enqueue }) => {
-      const { make: names, end: pods, context: after } = planOf(context, event as never);
-      enqueue.assign(replaced(after));
-      if (names.length > 0) enqueue({ type: 'make', params: { names } } as never);
-      if (Object.keys(pods).length > 0) enqueue({ type: 'end', params: { pods } } as never);
-    }),
-    forget: assign(({ context, event }) => {
-      const { names } = event as SetUnmade;
-      return { making: context.making.filter((name) => !names.includes(name)) };
-    }),
-    holdBack: enqueueActions(({ context, event, enqueue }) => {
-      const { message = '' } = event as SetUnmade & { at: number };
-      const { failure, attempts } = context;
-      const delay = backOff(attempts, FIRST_RETRY_MS, MOST_RETRY_MS);
-      enqueue.assign({
-        failure: { message, at: failure?.at ?? event.at },
-        attempts: attempts + 1,
-        isHeldBack: true,
-      });
-      enqueue(cancel('replicaset.again') as never);
-      enqueue(raise({ type: 'replicaset.again' } as never, { id: 'replicaset.again', delay }) as never);
-      const text = `Error creating: ${message}`;
-      enqueue({ type: 'note', params: { type: 'Warning', reason: 'FailedCreate', message: text } } as never);
-    }),
-    goOn: assign({ isHeldBack: undefined }),
-    obey: assign(({ context, event }) => obeyed(context, event as never)),
+    ...kernelEffects,
+    createPods: effect<{ names: readonly string[] }>(),
+    deletePods: effect<{ pods: Readonly<Record<string, string>> }>(),
+    changeOwnership: effect<OwnershipChanged>(),
   },
-  guards: {
-    isOrder: ({ context, event }) => isOrder(context, event as never),
-    isNews: ({ context, event }) => isNews(context, event as SetCounted),
-    /** Several that were asked for at once fail at once: that is one failure. */
-    isFault: ({ context, event }) => (event as SetUnmade).message !== undefined && !context.isHeldBack,
-    hasWork: ({ context: { making, ending } }) => making.length > 0 || Object.keys(ending).length > 0,
-    isDone: ({ context: { making, ending } }) => making.length === 0 && Object.keys(ending).length === 0,
-  },
+  guards: { is: ({ context }, state: SetState) => stateFor(context) === state },
 }).createMachine({
   id: 'replicaset',
-  context: {
-    object: {} as KubeObject,
-    drawn: 0,
-    making: [],
-    ending: {},
-    tally: NOT_COUNTED,
-    attempts: 0,
-  },
-  initial: 'resting',
+  context: ({ input }) => ({ ...input, drawn: 0, making: [], ending: {}, tally: NOT_COUNTED, attempts: 0 }),
+  initial: 'progressing',
   on: {
-    'replicaset.again': { actions: 'goOn' },
-    'replicaset.ordered': { guard: 'isOrder', actions: 'obey' },
+    'replicaset.counted': {
+      guard: ({ context, event }) => isNews(context, event),
+      actions: enqueueActions(({ context, event, enqueue }) => {
+        const { make: names, end: pods, context: after } = planOf(context, event);
+        enqueue.assign({ failure: undefined, isHeldBack: undefined, ...after });
+        // Entering `scaling` requests all outstanding work. Within it, only the new work is requested.
+        if (stateFor(context) !== 'scaling') return;
+        if (names.length > 0) enqueue({ type: 'createPods', params: { names } });
+        if (Object.keys(pods).length > 0) enqueue({ type: 'deletePods', params: { pods } });
+      }),
+    },
+    'replicaset.ordered': {
+      guard: ({ context, event }) => isOrder(context, event),
+      actions: assign(({ context, event }) => obeyed(context, event)),
+    },
+    'replicaset.again': { actions: assign({ isHeldBack: undefined }) },
+    'ownership.changed': { actions: { type: 'changeOwnership', params: ({ event }) => event } },
+    'object.deleted': '.gone',
   },
   states: {
-    resting: {
-      tags: 'settled',
-      always: { guard: 'hasWork', target: 'working' },
+    scaling: {
+      entry: [
+        { type: 'createPods', params: ({ context }) => ({ names: context.making }) },
+        { type: 'deletePods', params: ({ context }) => ({ pods: context.ending }) },
+      ],
+      always: leave('scaling'),
+      after: { [REPEAT_MS]: { target: 'scaling', reenter: true } },
       on: {
-        'replicaset.counted': { guard: 'isNews', actions: 'count' },
-        'object.deleted': 'gone',
+        'replicaset.unmade': {
+          actions: enqueueActions(({ context, event: { names, message, at }, enqueue }) => {
+            const { making, failure, attempts, isHeldBack } = context;
+            enqueue.assign({ making: making.filter((name) => !names.includes(name)) });
+            // Creations that fail together count as one failure.
+            if (message === undefined || isHeldBack) return;
+            enqueue.assign({
+              failure: { message, at: failure?.at ?? at },
+              attempts: attempts + 1,
+              isHeldBack: true,
+            });
+            const delay = backOff(attempts, FIRST_RETRY_MS, MOST_RETRY_MS);
+            enqueue.raise({ type: 'replicaset.again', at }, { id: 'replicaset.again', delay });
+            const text = `Error creating: ${message}`;
+            enqueue({ type: 'note', params: { type: 'Warning', reason: 'FailedCreate', message: text } });
+          }),
+        },
       },
     },
-    // Asked for again only when nothing has come of it for longer than an answer may take.
-    working: {
-      entry: [
-        { type: 'make', params: ({ context }) => ({ names: context.making }) },
-        { type: 'end', params: ({ context }) => ({ pods: context.ending }) },
-      ],
-      always: { guard: 'isDone', target: 'resting' },
-      after: { 20000: { target: 'working', reenter: true } },
-      on: {
-        'replicaset.counted': { guard: 'isNews', actions: 'countAndAsk' },
-        'replicaset.unmade': [{ guard: 'isFault', actions: ['forget', 'holdBack'] }, { actions: 'forget' }],
-        'object.deleted': 'gone',
-      },
+    progressing: { tags: 'settled', always: leave('progressing') },
+    available: {
+      tags: 'settled',
+      entry: { type: 'announce', params: { fact: 'available' } },
+      always: leave('available'),
+    },
+    failing: {
+      tags: 'settled',
+      entry: { type: 'announce', params: { fact: 'failing' } },
+      always: leave('failing'),
     },
     gone: { type: 'final' },
   },
 });
-
-/** What a plan leaves out is to be no more. */
-function replaced(context: SetContext): Partial<SetContext> {
-  return { failure: undefined, isHeldBack: undefined, ...context };
-}

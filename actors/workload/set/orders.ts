@@ -15,7 +15,7 @@ export function isOrder({ object, order }: SetContext, { uid, by, number }: SetO
 export function obeyed({ object }: SetContext, order: SetOrdered): Partial<SetContext> {
   const { by, number, replicas, minReadySeconds, annotations: given } = order;
   const { generation = 1, annotations = {} } = object.metadata;
-  const spec = { ...object.spec, replicas, ...(minReadySeconds !== undefined && { minReadySeconds }) };
+  const spec = { ...object.spec!, replicas, ...(minReadySeconds !== undefined && { minReadySeconds }) };
   const former = annotations[REVISION];
   const isBack = former !== undefined && given[REVISION] !== undefined && given[REVISION] !== former;
   const history = isBack && [annotations[REVISION_HISTORY], former].filter(Boolean).join(',');

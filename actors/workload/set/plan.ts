@@ -5,8 +5,7 @@
 // is carried out once, whoever repeats it. A name that was drawn counts as a pod until a count shows what has become
 // of it; and a pod that was told to end counts until it is on its way out.
 
-import type { KubeObject } from '../../../schemas/object.ts';
-import type { ReplicaSetSpec } from '../../../schemas/workload/replica-set.ts';
+import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
 import { sameJson } from '../../kernel/merge.ts';
 import { generatedName } from '../../kernel/naming.ts';
 import type { Member, SetCounted } from './events.ts';
@@ -24,7 +23,7 @@ export interface Tally {
 }
 
 export interface SetContext {
-  readonly object: KubeObject;
+  readonly object: ReplicaSet;
   /** How many names were drawn so far. */
   readonly drawn: number;
   /** Names of pods that were asked for and that no count has shown yet. */
@@ -72,7 +71,7 @@ export function planOf(
   before: SetContext,
   { members, leaving, terminating, revision, generation, failing }: SetCounted,
 ): Plan {
-  const { replicas: wanted = 1 } = before.object.spec as ReplicaSetSpec;
+  const { replicas: wanted = 1 } = before.object.spec!;
   const present = new Map(members.map(({ name, uid }) => [name, uid]));
   const gone = new Set(leaving);
   const making = before.making.filter((name) => !present.has(name) && !gone.has(name));

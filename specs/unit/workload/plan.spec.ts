@@ -5,7 +5,7 @@ import { type KnownPod, ranked } from '../../../actors/workload/set/ranking.ts';
 import { replicaSet } from '../../support/workloads.ts';
 
 const context = (replicas: number, more: Partial<SetContext> = {}): SetContext => {
-  const object = replicaSet(replicas);
+  const object: any = replicaSet(replicas);
   return {
     object: { ...object, metadata: { ...object.metadata, uid: 'set', generation: 1 } },
     drawn: 0,

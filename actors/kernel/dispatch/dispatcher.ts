@@ -1,0 +1,164 @@
+// The change dispatcher. It maps each stored change to the actors that declared interest in it, keeps those that this
+// host owns, coalesces per actor, and sends one `actor.reconcile` message to the actor's mailbox subject. It decides
+// nothing.
+//
+// The message carries only its cause. The actor reads its dependencies from the view when its turn comes, so the
+// message stays small however many pods it has, and a late or repeated one is harmless. An actor also reconciles when
+// its own record changes and when a host takes over its shard, which is why the queue need not survive a crash.
+import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
+import type { World } from '../../../messaging/ports.ts';
+import type { ActorDefinition } from '../definition.ts';
+import { backOff, type KernelLimits } from '../limits.ts';
+import { sameJson } from '../merge.ts';
+import type { Registry } from '../registry/registry.ts';
+import type { Router } from '../router.ts';
+import type { Change, Seen, View } from '../view.ts';
+import { RECONCILE, type Reconciled } from './observation.ts';
+import { POSTPONE_MS } from './reconciler.ts';
+import { ownerRelation, type Relation, watchRelation } from './relations.ts';
+import { type Processed, WorkQueue } from './work-queue.ts';
+
+export interface DispatcherHost {
+  readonly world: World;
+  readonly limits: KernelLimits;
+  readonly view: View;
+  readonly registry: Registry;
+  readonly router: Router;
+  /** True while this host has the lease of the actor's shard. */
+  keeps(id: ActorId): boolean;
+  /** True while new work may start for the actor. */
+  accepts(id: ActorId): boolean;
+}
+
+/** A lost message is noticed after this time. It doubles with each failure in a row. */
+const FIRST_TIMEOUT_MS = 1_000;
+/** After reading many objects an actor pauses, so that a rollout of n pods does not cost n reads of n pods. */
+const READS_PER_PAUSE_MS = 50;
+
+export class Dispatcher {
+  private readonly host: DispatcherHost;
+  private readonly queue: WorkQueue;
+  /** By the plural of the watched kind; each with the plural of the kind that watches. */
+  private readonly relations = new Map<string, Map<Relation, string>>();
+  /** Undoes the registration of each kind. */
+  private readonly registered = new Map<string, readonly (() => unknown)[]>();
+
+  constructor(host: DispatcherHost) {
+    this.host = host;
+    this.queue = new WorkQueue(host.world.clock, (key, cause, failures) =>
+      this.process(key, cause, failures),
+    );
+  }
+
+  start(): void {
+    const { view, registry } = this.host;
+    for (const { kind } of registry.all) this.register(kind.plural);
+    registry.onChange((plural) => {
+      this.register(plural);
+      for (const { key } of view.all(plural)) this.enqueue(key);
+    });
+    view.afterChange((change) => this.dispatch(change));
+  }
+
+  stop(): void {
+    this.queue.stop();
+    for (const plural of this.registered.keys()) this.unregister(plural);
+  }
+
+  /** Queues an actor, if it exists, is owned here and has something to observe. */
+  enqueue(key: string, cause = key): void {
+    const entry = this.host.view.get(key);
+    if (entry && this.isWanted(entry)) this.queue.add(key, cause);
+  }
+
+  private isWanted(entry: Seen): boolean {
+    const { registry, view } = this.host;
+    const definition = registry.get(entry.key.slice(0, entry.key.indexOf('.')));
+    if (!definition?.observe || !this.host.keeps(idOfKey(entry.key))) return false;
+    return !view.isWhole || needsReconcile(definition, entry, view);
+  }
+
+  private register(plural: string): void {
+    this.unregister(plural);
+    const definition = this.host.registry.get(plural);
+    if (!definition) return;
+    const { kind, owns = [], watches = [] } = definition;
+    const add = (relation: Relation) => {
+      const others = this.relations.get(relation.plural) ?? new Map<Relation, string>();
+      this.relations.set(relation.plural, others.set(relation, plural));
+      return () => others.delete(relation);
+    };
+    this.registered.set(plural, [
+      ...owns.map((owned) => add(ownerRelation(kind, owned))),
+      ...watches.map((watch) =>
+        'source' in watch
+          ? watch.source(this.host.view, (key) => this.notify(key))
+          : add(watchRelation(kind, watch)),
+      ),
+    ]);
+  }
+
+  /** A source may call while other read models are still taking the change in, so the filter runs later. */
+  private notify(key: string): void {
+    if (this.host.keeps(idOfKey(key))) this.queue.add(key, key);
+  }
+
+  private unregister(plural: string): void {
+    for (const undo of this.registered.get(plural) ?? []) undo();
+    this.registered.delete(plural);
+  }
+
+  private dispatch(change: Change): void {
+    const { view, world } = this.host;
+    const { key } = change;
+    if (change.now) this.enqueue(key);
+    else this.queue.forget(key);
+    for (const [relation, plural] of this.relations.get(key.slice(0, key.indexOf('.'))) ?? []) {
+      if (view.count(plural) === 0) continue;
+      try {
+        for (const actor of this.concerned(relation, change)) this.enqueue(actor, key);
+      } catch (error) {
+        // The text of the error may quote the watched object, which can be a Secret.
+        const fields = { kind: plural, key, error: error instanceof Error ? error.name : typeof error };
+        world.trace.log('error', 'a watch failed; every actor of the kind reconciles', fields);
+        for (const actor of view.all(plural)) this.enqueue(actor.key, key);
+      }
+    }
+  }
+
+  private concerned({ actorsOf, summary }: Relation, { now, before }: Change): string[] {
+    const { host } = this;
+    const ownedHere = (entry: Seen | undefined) =>
+      entry ? [...actorsOf(entry, host.view)].filter((key) => host.keeps(idOfKey(key))) : [];
+    const [was, is] = [ownedHere(before), ownedHere(now)];
+    // Summarised now, while the record is decoded.
+    const after = is.length > 0 ? summary?.(now!) : undefined;
+    if (was.length === 0 || is.length === 0 || !sameJson(was, is)) return [...is, ...was];
+    return summary && sameJson(after, summary(before!)) ? [] : is;
+  }
+
+  private process(key: string, cause: string, failures: number): Promise<Processed> | undefined {
+    const { host } = this;
+    const entry = host.view.get(key);
+    const isWanted = entry !== undefined && this.isWanted(entry);
+    entry?.compact();
+    if (!isWanted) return undefined;
+    const id = idOfKey(key);
+    if (!host.view.isWhole || !host.accepts(id)) return Promise.resolve({ requeueMs: POSTPONE_MS });
+    const withinMs = backOff(failures, FIRST_TIMEOUT_MS, host.limits.tryMs);
+    const sender = { from: cause, withinMs, isPatient: true, mayAsk: () => host.accepts(id) };
+    return host.router.ask(id, { type: RECONCILE, cause }, sender).then(({ value }) => {
+      const { requeueMs, read = 0 } = (value ?? {}) as Reconciled;
+      return { requeueMs, pauseMs: Math.floor(read / READS_PER_PAUSE_MS) };
+    });
+  }
+}
+
+/** When the filter throws the actor reconciles, so that its supervision sees the fault. */
+function needsReconcile(definition: ActorDefinition, entry: Seen, view: View): boolean {
+  try {
+    return definition.needsReconcile?.(entry, view) ?? true;
+  } catch {
+    return true;
+  }
+}

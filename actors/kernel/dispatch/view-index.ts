@@ -1,0 +1,52 @@
+// Secondary indexes over a view, and cached summaries of its entries. Both are declared once in a module and hold
+// their data per view, from the first use on, so an index that no actor reads costs nothing.
+import type { Seen, View } from '../view.ts';
+
+/** Caches `read` for each revision of an object, so that the record is decoded once. */
+export function summarize<T>(read: (entry: Seen) => T): (entry: Seen) => T {
+  const cache = new WeakMap<Seen, T>();
+  return (entry) => {
+    const known = cache.get(entry);
+    if (known !== undefined || cache.has(entry)) return known as T;
+    const summary = read(entry);
+    cache.set(entry, summary);
+    return summary;
+  };
+}
+
+type Terms = Map<string, Map<string, Seen>>;
+
+const NONE: ReadonlyMap<string, Seen> = new Map();
+
+/** The objects of one kind, by the terms that `termsOf` gives for each. */
+export class ViewIndex {
+  readonly termsOf: (entry: Seen) => readonly string[];
+  private readonly plural: string;
+  private readonly built = new WeakMap<View, Terms>();
+
+  constructor(plural: string, termsOf: (entry: Seen) => readonly string[]) {
+    this.plural = plural;
+    this.termsOf = summarize(termsOf);
+  }
+
+  /** The entries under a term, by key. */
+  get(view: View, term: string): ReadonlyMap<string, Seen> {
+    return (this.built.get(view) ?? this.build(view)).get(term) ?? NONE;
+  }
+
+  private build(view: View): Terms {
+    const index: Terms = new Map();
+    view.onEach([this.plural], ({ key, now, before }) => {
+      const terms = now ? this.termsOf(now) : [];
+      for (const term of before ? this.termsOf(before) : []) {
+        if (terms.includes(term)) continue;
+        const entries = index.get(term);
+        entries?.delete(key);
+        if (entries?.size === 0) index.delete(term);
+      }
+      for (const term of terms) index.set(term, (index.get(term) ?? new Map()).set(key, now));
+    });
+    this.built.set(view, index);
+    return index;
+  }
+}

@@ -1,0 +1,48 @@
+// What a definition declares in `owns` and `watches`: which other objects concern an actor.
+import type { ActorId } from '../../../messaging/identity.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import type { Selector } from '../../../schemas/selector.ts';
+import type { Seen, View } from '../view.ts';
+
+/** A kind, by its schema or its definition. */
+export type KindRef = Kind | { readonly kind: Kind };
+
+export function schemaOf(kind: KindRef): Kind {
+  return 'plural' in kind ? kind : kind.kind;
+}
+
+/** An object's name in the same namespace, or its namespace and name. */
+export type ObjectName = string | Pick<ActorId, 'namespace' | 'name'>;
+
+export interface KindWatch {
+  readonly kind: KindRef;
+  /** The part of a watched object that matters, from `summarize`. A change that leaves it equal is skipped. */
+  readonly summary?: (entry: Seen) => unknown;
+}
+
+/** Objects in the actor's namespace whose labels match its selector. */
+export interface SelectorWatch<Own = any> extends KindWatch {
+  readonly selector: (object: Own, entry: Seen) => Selector | undefined;
+  /** Leaves out the watched objects for which it is false. */
+  readonly filter?: (entry: Seen) => boolean;
+}
+
+/** Objects that the actor names. They need not exist. */
+export interface ReferenceWatch<Own = any> extends KindWatch {
+  readonly references: (object: Own, entry: Seen) => readonly ObjectName[];
+}
+
+/** Any other relation: `actors` maps a watched object, before and after a change, to the actors that it concerns. */
+export interface MappedWatch extends KindWatch {
+  readonly actors: (object: any, at: { readonly entry: Seen; readonly view: View }) => Iterable<ObjectName>;
+}
+
+/** Changes of a read model that is derived from the view. `notify` takes an actor's key. Returns an unsubscribe. */
+export interface SourceWatch {
+  readonly source: (view: View, notify: (key: string) => void) => () => void;
+}
+
+export type Watch<Own = any> = SelectorWatch<Own> | ReferenceWatch<Own> | MappedWatch | SourceWatch;
+
+/** A kind of which the actor is the controller, as `metadata.ownerReferences` says. */
+export type Owns = KindRef | KindWatch;

@@ -1,0 +1,102 @@
+// Counts the pods of a ReplicaSet for its machine.
+import { controllerOf } from '../../../schemas/owner.ts';
+import { type Pod, podKind } from '../../../schemas/pod/kind.ts';
+import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
+import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
+import { controlledEntries } from '../../kernel/dispatch/relations.ts';
+import { summarize } from '../../kernel/dispatch/view-index.ts';
+import { backOff } from '../../kernel/limits.ts';
+import type { Seen } from '../../kernel/view.ts';
+import { Adoption } from '../adoption.ts';
+import type { SetCounted, SetEvent } from './events.ts';
+import { FIRST_RETRY_MS, MOST_RETRY_MS, type SetContext } from './plan.ts';
+import { type KnownPod, ranked } from './ranking.ts';
+
+const COST = 'controller.kubernetes.io/pod-deletion-cost';
+/** Pods that failed earlier than this are forgiven. */
+const FAILED_OF_LATE_MS = 3_600_000;
+
+export const podSummary = summarize(knownPod);
+export const adoption = new Adoption(podKind, podSummary);
+
+export function observePods(scope: ObserveScope<SetContext>): SetEvent | undefined {
+  if (scope.context.object.metadata.deletionTimestamp !== undefined) return undefined;
+  const owned = scope.owned(podKind);
+  return adoption.observe(scope, owned) ?? count(scope, owned.map(podSummary));
+}
+
+/** The active pods of all ReplicaSets with the same controller; undefined when this one has no controller. */
+function familyOf({ context: { object }, view }: ObserveScope<SetContext>): KnownPod[] | undefined {
+  const uid = controllerOf(object)?.uid;
+  if (uid === undefined) return undefined;
+  return controlledEntries(view, replicaSetKind, { uid, namespace: object.metadata.namespace })
+    .flatMap(({ record }) => controlledEntries(view, podKind, record.object.metadata).map(podSummary))
+    .filter(({ isLeaving }) => !isLeaving);
+}
+
+function count(scope: ObserveScope<SetContext>, mine: readonly KnownPod[]): SetCounted {
+  const { view, nowMs: now } = scope;
+  const { metadata, spec } = scope.context.object;
+  const minReadyMs = (spec!.minReadySeconds ?? 0) * 1_000;
+  const labels = Object.entries(spec!.template.metadata?.labels ?? {});
+  const waits = ({ isReady, readySince }: KnownPod) =>
+    isReady && minReadyMs > 0 ? Math.max(0, readySince + minReadyMs - now) : 0;
+  const isAvailable = (pod: KnownPod) => pod.isReady && waits(pod) === 0;
+  const { replicas = 1 } = spec!;
+  const staying = mine.filter(({ isLeaving }) => !isLeaving);
+  // To rank a thousand takes longer than all the rest.
+  const members = staying.length > replicas ? ranked(staying, familyOf(scope), isAvailable) : staying;
+  const failingMs = members.length < replicas ? heldUpMs(mine, replicas, now) : 0;
+  for (const ms of [failingMs, ...members.map(waits)]) if (ms > 0) scope.requeueIn(ms);
+  return {
+    type: 'replicaset.counted',
+    uid: metadata.uid ?? '',
+    generation: metadata.generation ?? 1,
+    revision: view.revision,
+    members: members.map((pod) => ({
+      name: pod.name,
+      uid: pod.uid,
+      ready: pod.isReady,
+      available: isAvailable(pod),
+      labelled: labels.every(([name, value]) => pod.labels[name] === value),
+    })),
+    leaving: mine.filter(({ isLeaving }) => isLeaving).map(({ name }) => name),
+    terminating: mine.filter(({ isTerminating }) => isTerminating).length,
+    ...(failingMs > 0 && { failing: true }),
+  };
+}
+
+/**
+ * How long it is until another pod is made where they fail one after the other, as when a node may not run them: each
+ * would only leave one more that has failed. As many as there are to be are replaced at once.
+ */
+function heldUpMs(pods: readonly KnownPod[], wanted: number, now: number): number {
+  const failed = pods.filter(({ hasFailed, createdAt }) => hasFailed && now - createdAt < FAILED_OF_LATE_MS);
+  if (failed.length <= wanted) return 0;
+  const waitMs = backOff(failed.length - wanted - 1, FIRST_RETRY_MS, MOST_RETRY_MS);
+  return Math.max(0, Math.max(...failed.map(({ createdAt }) => createdAt)) + waitMs - now);
+}
+
+function knownPod({ record }: Seen): KnownPod {
+  const { metadata, spec, status } = record.object as Pod;
+  const { name, uid = '', labels = {}, annotations = {}, creationTimestamp = '' } = metadata;
+  const { phase = 'Pending', conditions = [], containerStatuses = [] } = status ?? {};
+  const ready = conditions.find((condition) => condition.type === 'Ready' && condition.status === 'True');
+  const isEnded = phase === 'Succeeded' || phase === 'Failed';
+  const isEnding = metadata.deletionTimestamp !== undefined;
+  return {
+    name,
+    uid,
+    labels,
+    node: spec?.nodeName || undefined,
+    phase,
+    isReady: ready !== undefined,
+    readySince: Date.parse(ready?.lastTransitionTime ?? '') || 0,
+    createdAt: Date.parse(creationTimestamp) || 0,
+    restarts: Math.max(0, ...containerStatuses.map(({ restartCount = 0 }) => restartCount)),
+    cost: Number.parseInt(annotations[COST] ?? '', 10) || 0,
+    isLeaving: isEnding || isEnded,
+    isTerminating: isEnding && !isEnded,
+    hasFailed: phase === 'Failed' && !isEnding,
+  };
+}
