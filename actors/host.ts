@@ -3,12 +3,10 @@
 import { type ActorId, keyOf } from '../messaging/identity.ts';
 import { hasCode } from '../schemas/errors.ts';
 import type { KubeObject } from '../schemas/object.ts';
-import { Garbage } from './cluster/garbage.ts';
-import { FIRST_NAMESPACES, Namespace } from './cluster/namespace.ts';
-import { Tenants } from './cluster/tenants.ts';
+import { garbageCollection } from './cluster/garbage-collector.ts';
+import { FIRST_NAMESPACES, namespaceActor } from './cluster/namespace.ts';
 import { ConfigMap, Secret } from './config/actor.ts';
 import { PodDisruptionBudget } from './disruption/actor.ts';
-import { Budgets } from './disruption/budgets.ts';
 import type { ActorDefinition } from './kernel/definition.ts';
 import { Host, type HostOptions } from './kernel/host.ts';
 import { openBuckets } from './kernel/host-buckets.ts';
@@ -16,16 +14,13 @@ import { Compactor } from './kernel/store/compactor.ts';
 import { checkedRetention, type Retention } from './kernel/store/retention.ts';
 import { nodeActor } from './node/actor.ts';
 import { nodeRules } from './node/authority/rules.ts';
-import { LIVENESS, Liveness, type LivenessLimits } from './node/liveness.ts';
+import { LIVENESS, type LivenessLimits } from './node/liveness.ts';
 import { Pod } from './pod/actor.ts';
-import { Waker } from './pod/waiting/waker.ts';
 import { FIRST_CLASSES, PriorityClass } from './priority/actor.ts';
 import { serviceActor } from './service/actor.ts';
-import { Balancer } from './service/balancer/balancer.ts';
 import { POOL_KEY, poolConfig, poolTextIn } from './service/balancer/config.ts';
-import { EndpointSlice, Endpoints } from './service/endpoints.ts';
-import { FirstService, firstService } from './service/first.ts';
-import { Publisher } from './service/publisher.ts';
+import { EndpointSlice, Endpoints } from './service/endpoints/actor.ts';
+import { firstService } from './service/first.ts';
 import {
   networksOf,
   rangesToSettle,
@@ -33,35 +28,30 @@ import {
   type ServiceRanges,
   settledRanges,
 } from './service/settled.ts';
-import { ClaimSweep } from './service/sweep.ts';
-import { Binder } from './volume/binder.ts';
 import { PersistentVolumeClaim } from './volume/claim/actor.ts';
 import { StorageClass, VolumeSnapshotClass } from './volume/class.ts';
 import { VolumeSnapshotContent } from './volume/content/actor.ts';
 import { PersistentVolume } from './volume/persistent/actor.ts';
 import { VolumeSnapshot } from './volume/snapshot/actor.ts';
-import { Snapshots } from './volume/snapshots.ts';
 import { CronJob } from './workload/cron/actor.ts';
-import { Schedules } from './workload/cron/schedules.ts';
 import { DaemonSet } from './workload/daemon/actor.ts';
-import { DaemonNodes } from './workload/daemon/nodes.ts';
 import { Deployment } from './workload/deployment/actor.ts';
-import { Rollouts } from './workload/deployment/rollouts.ts';
 import { Job } from './workload/job/actor.ts';
-import { Runs } from './workload/job/runs.ts';
 import { ReplicaSet } from './workload/set/actor.ts';
 import { StatefulSet } from './workload/stateful/actor.ts';
-import { StatefulClaims } from './workload/stateful/claims.ts';
-import { ControllerRevisions, Histories } from './workload/upkeep/history.ts';
+import { ControllerRevisions } from './workload/upkeep/history.ts';
 
 /** Every kind of actor of Troupe; Services with the usual ranges. */
 export const DEFINITIONS: readonly ActorDefinition[] = definitionsFor(SERVICE_RANGES);
 
-function definitionsFor(ranges: ServiceRanges): readonly ActorDefinition[] {
+function definitionsFor(
+  ranges: ServiceRanges,
+  liveness: LivenessLimits = LIVENESS,
+): readonly ActorDefinition[] {
   return [
     Pod,
-    nodeActor(networksOf(ranges).podNetwork),
-    Namespace,
+    nodeActor(networksOf(ranges).podNetwork, liveness),
+    namespaceActor(firstService(ranges)),
     ConfigMap,
     Secret,
     PodDisruptionBudget,
@@ -111,52 +101,24 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   const retention = checkedRetention(options.historyRetention);
   const opened = await openBuckets(options, { services: rangesToSettle(options.services) });
   const ranges = settledRanges(opened.settled, options.cluster, options.services);
-  const definitions = [...definitionsFor(ranges), ...(options.definitions ?? [])];
+  const definitions = [
+    ...definitionsFor(ranges, { ...LIVENESS, ...options.liveness }),
+    ...(options.definitions ?? []),
+  ];
   const kernel = await Host.start(
-    { nodeRules, ...options, definitions, networks: networksOf(ranges) },
+    { nodeRules, sharedRule: garbageCollection, ...options, definitions, networks: networksOf(ranges) },
     opened,
   );
-  const limits = { ...LIVENESS, ...options.liveness };
-  // What looks at the view and speaks to actors of this host; the last is stopped first.
-  const watchers = [
-    new Compactor(kernel, retention),
-    new Liveness(kernel, limits),
-    new Tenants(kernel, limits.checkMs),
-    new Budgets(kernel, limits.checkMs),
-    new Garbage(kernel, limits.checkMs),
-    new Rollouts(kernel, limits.checkMs),
-    new DaemonNodes(kernel, limits.checkMs),
-    new Runs(kernel, limits.checkMs),
-    new StatefulClaims(kernel, limits.checkMs),
-    new Histories(kernel, limits.checkMs),
-    new Schedules(kernel, limits.checkMs),
-    new Waker(kernel),
-    new ClaimSweep(kernel),
-    new Publisher(kernel, limits.checkMs),
-    new Balancer(kernel, ranges, limits.checkMs),
-    new FirstService(kernel, ranges, limits.checkMs),
-    new Binder(kernel, limits.checkMs),
-    new Snapshots(kernel, limits.checkMs),
-  ];
-  const rest = () => {
-    for (const watcher of watchers.reverse()) watcher.stop();
-  };
-  kernel.replaced.addEventListener('abort', rest);
+  const compactor = new Compactor(kernel, retention);
+  kernel.replaced.addEventListener('abort', () => compactor.stop());
   try {
     await createFirst(kernel, ranges, pool);
   } catch (error) {
-    rest();
     await kernel.stop();
     throw error;
   }
-  const stop = async () => {
-    rest();
-    await kernel.stop();
-  };
-  const crash = () => {
-    rest();
-    kernel.crash();
-  };
+  const stop = () => kernel.stop();
+  const crash = () => kernel.crash();
   return { kernel, stop, crash, [Symbol.asyncDispose]: stop };
 }
 

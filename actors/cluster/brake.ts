@@ -2,8 +2,7 @@
 // Every host works out the same queue from its view, and only the host that holds the Node at its head acts; the next
 // one's turn comes when the view shows the former's taint. So two hosts are no faster than one, and a view that lags
 // makes them slower. Time is measured where news arrives, never by comparing clocks.
-import { idOfKey } from '../../messaging/identity.ts';
-import type { Host } from '../kernel/host.ts';
+import type { SourceHost } from '../kernel/dispatch/watch.ts';
 import type { Change } from '../kernel/view.ts';
 import type { NodeContext } from '../node/machine.ts';
 import type { Condition } from '../node/status.ts';
@@ -20,7 +19,7 @@ interface Known extends Health {
 }
 
 export class Brake {
-  private readonly host: Host;
+  private readonly host: SourceHost;
   private readonly limits: BrakeLimits;
   private readonly nodes = new Map<string, Known>();
   /** By zone: monotonic times of the last node let go, and of the last one that came back. */
@@ -29,7 +28,7 @@ export class Brake {
   private readonly stopListening: () => void;
   private unready = 0;
 
-  constructor(host: Host, limits: BrakeLimits) {
+  constructor(host: SourceHost, limits: BrakeLimits) {
     this.host = host;
     this.limits = limits;
     this.stopListening = host.view.onEach(['nodes'], (change) => this.take(change));
@@ -39,13 +38,14 @@ export class Brake {
     this.stopListening();
   }
 
-  /** Looks whether it is somebody's turn. Called again and again. */
-  check(): void {
-    if (this.unready === 0) return;
+  /** The nodes whose turn it is to start or stop evicting, with the event for each. */
+  due(): ReadonlyMap<string, 'node.evict' | 'node.spare'> {
+    const due = new Map<string, 'node.evict' | 'node.spare'>();
+    if (this.unready === 0) return due;
     const zones = zonesOf(this.nodes.values(), this.limits);
     if (isAllDark(zones)) {
-      this.spareAll();
-      return;
+      for (const { key, isEvicting } of this.nodes.values()) if (isEvicting) due.set(key, 'node.spare');
+      return due;
     }
     const now = this.host.world.clock.monotonic();
     for (const [name, zone] of zones) {
@@ -56,17 +56,9 @@ export class Brake {
       const hasSettled =
         now - next.turnedAt >= settleMs && now - (this.returnedAt.get(name) ?? -settleMs) >= settleMs;
       if (!hasSettled || now - (this.lastAt.get(name) ?? -paceMs) < paceMs) continue;
-      this.tell(next.key, 'node.evict');
+      due.set(next.key, 'node.evict');
     }
-  }
-
-  private spareAll(): void {
-    for (const { key, isEvicting } of this.nodes.values()) if (isEvicting) this.tell(key, 'node.spare');
-  }
-
-  private tell(key: string, type: 'node.evict' | 'node.spare'): void {
-    const id = idOfKey(key);
-    if (this.host.owns(id)) this.host.deliver(id, { type });
+    return due;
   }
 
   private take({ key, now }: Change): void {

@@ -1,26 +1,36 @@
 // The decisions of a namespace: it is there until it is deleted, and then stays until nothing is in it any more. It
 // never touches the world.
-import { assign, setup } from 'xstate';
 
-interface NamespaceContext {
-  readonly object: object;
+import { assign, setup } from 'xstate';
+import type { KubeObject } from '../../schemas/object.ts';
+import { effect, kernelEffects, machineTypes } from '../kernel/registry/machine-types.ts';
+
+export interface NamespaceContext {
+  readonly object: KubeObject;
   /** Rounds of asking what is in it to end. */
   readonly rounds?: number;
 }
 
 export const namespaceMachine = setup({
-  types: { context: {} as NamespaceContext, tags: {} as 'settled' },
+  types: machineTypes<NamespaceContext, { type: 'namespace.empty' }>(),
   actions: {
-    drain: () => {},
+    ...kernelEffects,
+    drain: effect(),
     count: assign({ rounds: ({ context }) => (context.rounds ?? 0) + 1 }),
   },
   delays: { again: ({ context }) => Math.min(500 * 2 ** Math.min(context.rounds ?? 0, 10), 10_000) },
 }).createMachine({
   id: 'namespace',
-  context: { object: {} },
+  context: ({ input }) => input,
   initial: 'present',
   states: {
-    present: { tags: 'settled', on: { 'object.deleted': 'draining' } },
+    present: {
+      tags: 'settled',
+      on: {
+        'dependents.outdated': { actions: { type: 'writeObjects', params: ({ event }) => event } },
+        'object.deleted': 'draining',
+      },
+    },
     // What is in it is asked to end, again and again: something may still have come in, or takes its time.
     draining: {
       entry: 'drain',

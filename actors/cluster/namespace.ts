@@ -1,11 +1,15 @@
 // The Namespace actor: it exists, and is Active until it is deleted; then it has all that is in it end, and goes last.
+
 import * as t from 'io-ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { namespaceKind } from '../../schemas/namespace.ts';
-import { decodeOrThrow } from '../../schemas/or-throw.ts';
-import { defineActor, type PerformEffect } from '../kernel/definition.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { serviceKind } from '../../schemas/service/kind.ts';
+import type { ActorDefinition, PerformEffect } from '../kernel/definition.ts';
+import { createObject, outdated } from '../kernel/dispatch/writes.ts';
+import { defineKind } from '../kernel/registry/define-kind.ts';
 import { namespaceMachine } from './namespace-machine.ts';
 
 /** Namespaces that every cluster has. */
@@ -36,15 +40,26 @@ const drain: PerformEffect = async (_params, scope) => {
   return undefined;
 };
 
-export const Namespace = defineActor({
-  kind: namespaceKind,
-  machine: namespaceMachine,
-  decodeEvent: (value) => decodeOrThrow(NamespaceEmpty, value, 'an event for a Namespace'),
-  effects: { drain },
-  status: (state) => ({ phase: state.value === 'present' ? 'Active' : 'Terminating' }),
-  checkDelete({ metadata: { name } }) {
-    if (!IMMORTAL.includes(name)) return;
-    const text = `namespaces "${name}" is forbidden: this namespace may not be deleted`;
-    throw new TroupeError('FORBIDDEN', text, { details: { name, kind: 'namespaces' } });
-  },
-});
+/** The namespace of `apiService` keeps that Service in existence. */
+export function namespaceActor(apiService: KubeObject): ActorDefinition {
+  const creation = createObject(serviceKind, apiService);
+  const id = idOfKey(creation.key);
+  return defineKind({
+    schema: namespaceKind,
+    machine: namespaceMachine,
+    events: NamespaceEmpty,
+    watches: [
+      { kind: serviceKind, references: ({ metadata }) => (metadata.name === id.namespace ? [id] : []) },
+    ],
+    needsReconcile: (_entry, view) => !view.get(creation.key),
+    observe: ({ self, view }) =>
+      outdated(self.name === id.namespace && !view.get(creation.key) ? [creation] : []),
+    effects: { drain },
+    status: (state) => ({ phase: state.value === 'present' ? 'Active' : 'Terminating' }),
+    checkDelete({ metadata: { name } }) {
+      if (!IMMORTAL.includes(name)) return;
+      const text = `namespaces "${name}" is forbidden: this namespace may not be deleted`;
+      throw new TroupeError('FORBIDDEN', text, { details: { name, kind: 'namespaces' } });
+    },
+  });
+}

@@ -1,8 +1,10 @@
 // What an activation needs of the host it lives on: the store, who owns what, and ears for what has happened.
+
 import type { ActorId } from '../../messaging/identity.ts';
 import type { Bucket, World } from '../../messaging/ports.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import type { Activation } from './activation.ts';
+import type { SharedRule } from './dispatch/observation.ts';
 import type { KernelLimits } from './limits.ts';
 import type { Mail } from './mailbox.ts';
 import type { ActorRecord } from './record.ts';
@@ -13,6 +15,7 @@ export interface ActivationHost {
   readonly world: World;
   readonly bucket: Bucket;
   readonly view: View;
+  readonly sharedRule: SharedRule | undefined;
   readonly limits: KernelLimits;
   /** False once the host has given up the actor's shard. */
   owns(id: ActorId): boolean;

@@ -28,7 +28,15 @@ import type { ActivationHost } from './activation-host.ts';
 import { admissionOf } from './admission.ts';
 import { checkFormer, isPartOf } from './carried-out.ts';
 import { claimedFor } from './claims.ts';
-import { announcement, DEADLINE, type Decision, decide, type Given, quarantined } from './decide.ts';
+import {
+  announcement,
+  DEADLINE,
+  type Decision,
+  decide,
+  type Given,
+  type Loaded,
+  quarantined,
+} from './decide.ts';
 import { type ActorDefinition, type ActorLimits, tellable } from './definition.ts';
 import { RECONCILE } from './dispatch/observation.ts';
 import { Reconciler } from './dispatch/reconciler.ts';
@@ -160,11 +168,11 @@ export class Activation {
       if (mail.uid !== undefined && mail.uid !== held.now?.record.object.metadata.uid) {
         return mail.answer({ ok: true, value: { accepted: false } });
       }
-      this.checkFence(mail);
+      this.fences.check(mail, held.now?.record);
       let decision: Decision;
       try {
         if (mail.event.type === RECONCILE) {
-          this.reconciler ??= new Reconciler(this, this.host.view);
+          this.reconciler ??= new Reconciler(this, this.host);
           mail = this.reconciler.observe(mail, held.now, this.host.world.clock.now());
         }
         const admitted = held.now ? undefined : await admissionOf(this.definition, mail, this.host);
@@ -270,9 +278,14 @@ export class Activation {
     // effects follow in the same turn, before the next message is looked at.
     const effects = decision.fact ? [announcement(decision.fact), ...decision.effects] : decision.effects;
     if (effects.length === 0) return;
-    queueMicrotask(() => {
-      for (const effect of effects) this.host.perform(this, effect, record, revision);
-    });
+    queueMicrotask(() => this.perform(effects, { record, revision }, true));
+  }
+
+  private perform(effects: Decision['effects'], { record, revision }: Loaded, isCommitted: boolean): void {
+    for (const effect of effects) {
+      const work = this.host.perform(this, effect, record, revision);
+      this.reconciler?.track(effect, work, isCommitted);
+    }
   }
 
   private answer(mail: Mail, decision: Decision, revision = this.held.now?.revision ?? 0): void {
@@ -284,9 +297,8 @@ export class Activation {
     const { now } = this.held;
     // A deadline that is not due, or no longer there: the index was wrong.
     if (now && mail.event.type === DEADLINE) this.host.committed(this, now.record, now.revision);
-    const effects = decision.effects.map((one) => this.host.perform(this, one, now!.record, now!.revision));
-    if (effects.length > 0) void this.reconciler!.replyAfter(mail, effects);
-    else this.answer(mail, decision);
+    if (now) this.perform(decision.effects, now, false);
+    this.answer(mail, decision);
   }
 
   /** The message is stored already: it came twice, or the reply to our write was lost. */
@@ -302,13 +314,7 @@ export class Activation {
 
   private resumeEffects(record: ActorRecord, revision: number): void {
     if (record.actor.settled || record.actor.quarantine) return;
-    for (const effect of this.stepper.resume(stateOf(record)).effects) {
-      this.host.perform(this, effect, record, revision);
-    }
-  }
-
-  private checkFence(mail: Mail): void {
-    this.fences.check(mail, this.held.now?.record);
+    this.perform(this.stepper.resume(stateOf(record)).effects, { record, revision }, true);
   }
 
   /** Returns true when the message is to be tried again. */

@@ -16,6 +16,7 @@ import { Catalog } from './catalog.ts';
 import { Deadlines, type DeadlinesHost } from './deadlines.ts';
 import type { ActorDefinition } from './definition.ts';
 import { Dispatcher } from './dispatch/dispatcher.ts';
+import type { SharedRule } from './dispatch/observation.ts';
 import { Door } from './door.ts';
 import { type HostBuckets, type OpenBuckets, openBuckets } from './host-buckets.ts';
 import { Hosts } from './hosts.ts';
@@ -53,6 +54,7 @@ export interface HostOptions {
   readonly door?: boolean;
   /** What nodes may say; without it they are not heard. */
   readonly nodeRules?: NodeRulesOf;
+  readonly sharedRule?: SharedRule;
 }
 
 export class Host implements ActivationHost, DeadlinesHost {
@@ -65,6 +67,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   readonly bucket: Bucket;
   readonly notes: Notes;
   readonly router: Router;
+  readonly sharedRule: SharedRule | undefined;
   readonly registry: Registry;
   private readonly dispatcher: Dispatcher;
   private readonly incarnation: string;
@@ -113,6 +116,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.view = new View({ bucket: new CompactedLog(this.bucket), clock, trace, ...backlogLimits(limits) });
     const source = { component: 'troupe-host', instance: name, inFlight: limits.notesInFlight };
     this.notes = new Notes({ ...source, bucket: buckets.events, clock, trace });
+    this.sharedRule = options.sharedRule;
     this.registry = new Registry(options.definitions);
     this.catalog = new Catalog(this, clock, this.registry);
     this.dispatcher = new Dispatcher(this);

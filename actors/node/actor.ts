@@ -1,27 +1,32 @@
 // The Node actor: its machine, events, effects and status tied together for the kernel.
+
+import { keyOf } from '../../messaging/identity.ts';
 import { nodeKind } from '../../schemas/node.ts';
-import { decodeOrThrow, orThrow } from '../../schemas/or-throw.ts';
-import { validateUpdate } from '../../schemas/validate.ts';
-import { type ActorDefinition, defineActor } from '../kernel/definition.ts';
-import { type ClaimParams, nodeEffects } from './effects.ts';
+import type { ActorDefinition } from '../kernel/definition.ts';
+import { readModel } from '../kernel/dispatch/read-model.ts';
+import { defineKind } from '../kernel/registry/define-kind.ts';
+import { nodeEffects } from './effects.ts';
 import { type NodeClaim, type NodeClaimAnswer, NodeEvent } from './events.ts';
 import { type Held, isHolder } from './holder.ts';
+import { LIVENESS, Liveness, type LivenessLimits } from './liveness.ts';
 import { nodeMachine } from './machine.ts';
 import { nodeStatus } from './status.ts';
 
 /** Nodes get their pod CIDRs from `podNetwork`. */
-export function nodeActor(podNetwork: string): ActorDefinition {
-  return defineActor({
-    kind: nodeKind,
+export function nodeActor(podNetwork: string, limits: LivenessLimits = LIVENESS): ActorDefinition {
+  const liveness = readModel((host, notify) => new Liveness(host, notify, limits));
+  return defineKind({
+    schema: nodeKind,
     machine: nodeMachine,
-    decodeEvent: (value) => decodeOrThrow(NodeEvent, value, 'an event for a Node'),
+    events: NodeEvent,
+    watches: [liveness],
+    needsReconcile: ({ key }, view) => liveness.of(view).isDue(key),
+    observe: (scope) => liveness.of(scope.view).eventFor(keyOf(scope.self), scope),
     effects: {
       ...nodeEffects,
-      claimCidr: (params: Omit<ClaimParams, 'podNetwork'>, scope) =>
-        nodeEffects.claimCidr({ ...params, podNetwork }, scope),
+      claimCidr: (params, scope) => nodeEffects.claimCidr({ ...params, podNetwork }, scope),
     },
     status: nodeStatus,
-    checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
     answer: (event, _before, after) =>
       event.type === 'node.claim' ? answerClaim(event as unknown as NodeClaim, after as Held) : undefined,
   });

@@ -1,11 +1,14 @@
-// Listens to the nodes' heartbeats on behalf of the Node actors this host holds, and tells an actor when its node has
-// fallen silent or is heard again, and when the brake lets its pods go. Heartbeats never touch the durable bucket.
+// The read model of node heartbeats. A Node actor reconciles when its heartbeat stops or returns, and when the
+// eviction rate limiter reaches it. Heartbeats never touch the durable bucket.
+
 import { decode } from '../../messaging/envelope.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import type { Subscription, Timer } from '../../messaging/ports.ts';
 import { Brake } from '../cluster/brake.ts';
 import { BRAKE, type BrakeLimits } from '../cluster/zones.ts';
-import type { Host } from '../kernel/host.ts';
+import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
+import { stateOf } from '../kernel/record.ts';
+import type { State } from '../kernel/step.ts';
 import { isContested } from './holder.ts';
 import type { NodeContext } from './machine.ts';
 
@@ -28,18 +31,22 @@ interface Listening {
 }
 
 export class Liveness {
-  private readonly host: Host;
+  private readonly host: SourceHost;
+  private readonly notify: Notify;
   private readonly limits: LivenessLimits;
   /** By the node's key; forgotten when this host was deaf, since silence in that time says nothing. */
   private readonly nodes = new Map<string, Listening>();
   private readonly beats: Subscription;
   private readonly stopStatus: () => void;
   private readonly brake: Brake;
+  /** Nodes for which the last check found an event. */
+  private readonly due = new Set<string>();
   private checkedAt: number;
   private timer: Timer;
   private stopped = false;
 
-  constructor(host: Host, limits: LivenessLimits = LIVENESS) {
+  constructor(host: SourceHost, notify: Notify, limits: LivenessLimits) {
+    this.notify = notify;
     this.host = host;
     this.limits = limits;
     this.brake = new Brake(host, limits);
@@ -76,6 +83,7 @@ export class Liveness {
     // A host that stood still has not listened.
     if (now - this.checkedAt >= this.limits.silentMs / 2) this.nodes.clear();
     this.checkedAt = now;
+    this.due.clear();
     for (const key of this.nodes.keys()) {
       if (this.host.view.get(key) === undefined) this.nodes.delete(key);
     }
@@ -87,14 +95,32 @@ export class Liveness {
         this.nodes.set(seen.key, { sinceAt: now, isHeard: false });
         continue;
       }
-      if (!this.host.owns(id)) continue;
-      const { value, context } = seen.record.actor;
-      const silent = now - listening.sinceAt >= this.silenceOf(context as unknown as NodeContext);
-      if (silent && value === 'ready') this.host.deliver(id, { type: 'node.silent' });
-      if (!silent && listening.isHeard && value === 'silent') this.host.deliver(id, { type: 'node.heard' });
+      if (this.host.owns(id) && this.heartbeatEvent(seen.key, stateOf(seen.record))) this.due.add(seen.key);
     }
-    this.brake.check();
+    for (const key of this.brake.due().keys()) this.due.add(key);
+    for (const key of this.due) this.notify(key);
     if (!this.stopped) this.timer = clock.after(this.limits.checkMs, () => this.check());
+  }
+
+  isDue(key: string): boolean {
+    return this.due.has(key);
+  }
+
+  /** The event that is due for a Node in this state; at most one per check. */
+  eventFor(key: string, state: State<NodeContext>): { readonly type: string } | undefined {
+    if (!this.due.has(key)) return undefined;
+    const type = this.heartbeatEvent(key, state) ?? this.brake.due().get(key);
+    this.due.delete(key);
+    return type === undefined ? undefined : { type };
+  }
+
+  /** Silence is measured up to the last check, which is the last time that this host is known to have listened. */
+  private heartbeatEvent(key: string, { value, context }: State<NodeContext>): string | undefined {
+    const listening = this.nodes.get(key);
+    if (!listening) return undefined;
+    if (this.checkedAt - listening.sinceAt >= this.silenceOf(context))
+      return value === 'ready' ? 'node.silent' : undefined;
+    return listening.isHeard && value === 'silent' ? 'node.heard' : undefined;
   }
 
   private silenceOf(held: NodeContext): number {

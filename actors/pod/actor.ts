@@ -1,24 +1,27 @@
 // The Pod actor: its machine, events, effects and status tied together for the kernel.
+
 import { TroupeError } from '../../schemas/errors.ts';
-import { decodeOrThrow, orThrow } from '../../schemas/or-throw.ts';
 import { podKind } from '../../schemas/pod/kind.ts';
-import { validateUpdate } from '../../schemas/validate.ts';
 import { evictPod } from '../disruption/eviction.ts';
-import { defineActor } from '../kernel/definition.ts';
 import type { ActorRecord } from '../kernel/record.ts';
+import { defineKind } from '../kernel/registry/define-kind.ts';
 import type { NodeReported, ReportAnswer } from '../node/protocol.ts';
 import { admitPriority } from '../priority/admission.ts';
 import { podEffects } from './effects.ts';
 import { PodEvent } from './events.ts';
 import { checkPodStatus } from './gates.ts';
 import { podMachine } from './machine.ts';
+import { needsReconcile, observePod, WATCHES } from './observe.ts';
 import { podStatus } from './status.ts';
 import { whyPlaced } from './why.ts';
 
-export const Pod = defineActor({
-  kind: podKind,
+export const Pod = defineKind({
+  schema: podKind,
   machine: podMachine,
-  decodeEvent: (value) => decodeOrThrow(PodEvent, value, 'an event for a Pod'),
+  events: PodEvent,
+  watches: WATCHES,
+  needsReconcile,
+  observe: observePod,
   effects: podEffects,
   status: podStatus,
   answer: (event, record) =>
@@ -35,7 +38,6 @@ export const Pod = defineActor({
     const why = `the cluster has reached its limit of ${maxPods} pods (--max-cluster-pods)`;
     throw new TroupeError('FORBIDDEN', `pods "${name}" is forbidden: ${why}`);
   },
-  checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
 });
 
 /**

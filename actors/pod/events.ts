@@ -1,6 +1,8 @@
 // What a Pod actor hears, beside the kernel's own events. Wire codec and machine event in one.
+
 import * as t from 'io-ts';
 import { meta } from '../../schemas/meta.ts';
+import type { MachineEvent } from '../kernel/registry/machine-types.ts';
 import { NodeReported } from '../node/protocol.ts';
 
 /** What was decided when a node was chosen, in short: kept with the pod, so that it can say why it is there. */
@@ -98,16 +100,6 @@ export const PodEvent = t.union([
   PodEvict,
 ]);
 
-export interface KernelEvent {
-  readonly type:
-    | 'object.created'
-    | 'object.changed'
-    | 'object.statusChanged'
-    | 'object.deleted'
-    | 'effect.failed'
-    | 'eviction.due'
-    | 'orphan.due';
-}
-
-/** Every event also carries `at`, epoch milliseconds, given by the kernel. */
-export type PodEvent = (t.TypeOf<typeof PodEvent> | KernelEvent) & { readonly at: number };
+export type PodEvent = MachineEvent<
+  t.TypeOf<typeof PodEvent> | { readonly type: 'eviction.due' } | { readonly type: 'orphan.due' }
+>;

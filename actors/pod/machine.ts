@@ -1,9 +1,11 @@
 // The Pod actor's decisions: find a node, have it run the pod, take in what the node reports, and end the pod
 // when it is deleted. It never touches the world; what a state wants is asked for on entry and again after a
 // named delay.
+
 import { and, assign, cancel, enqueueActions, raise, setup } from 'xstate';
 import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../kernel/merge.ts';
+import { kernelEffects } from '../kernel/registry/machine-types.ts';
 import { withEnd } from '../kernel/verbs.ts';
 import { boundTo, leftBehind, refusedBy, replaceMs, unplacedAfter } from './binding.ts';
 import { BY_GARBAGE_COLLECTION, disruptionOf, type NodeSeen, ORPHAN_MS, PREEMPTED } from './disruption.ts';
@@ -101,8 +103,7 @@ export const podMachine = setup({
     ) => void,
     preempt: effect() as (arg: unknown, params: Pick<PodContext, 'victims'>) => void,
     stop: effect() as (arg: unknown, params: { node: string }) => void,
-    announce: effect() as (arg: unknown, params: { fact: string; [more: string]: unknown }) => void,
-    note: effect() as (arg: unknown, params: { type: string; reason: string; message: string }) => void,
+    ...kernelEffects,
     takeNode: enqueueActions(({ context, event, enqueue }) => {
       const after = { ...context, ...nodeAfter(context, event as NodeState, event.at) };
       announceNews(context, after, enqueue);
@@ -213,6 +214,7 @@ export const podMachine = setup({
     'object.statusChanged': { actions: ['announceForeign', 'keepForeign'] },
     'object.changed': { actions: 'rearm' },
     'node.state': { guard: 'isNodeNews', actions: 'takeNode' },
+    'dependents.outdated': { actions: { type: 'writeObjects', params: ({ event }) => event } },
     'eviction.due': LEAVE,
     'pod.evict': LEAVE,
     // Its node is no more, so nobody is left to say that it has ended.

@@ -1,6 +1,8 @@
 // What a Service hears, beside the kernel's own events. Wire codec and machine event in one.
+
 import * as t from 'io-ts';
 import { Balanced } from './balancer/balanced.ts';
+import type { Claim } from './sweep.ts';
 
 const kinds = t.union([t.literal('address'), t.literal('port'), t.literal('balancer')]);
 const Held = t.type({ kind: kinds, value: t.string }, 'Held');
@@ -19,8 +21,7 @@ export const ServiceBalanced = t.type(
 
 export const ServiceTold = t.union([ServiceReleased, ServiceBalanced]);
 
-/** Every event also carries `at`, epoch milliseconds, given by the kernel. */
-export type ServiceEvent = { readonly at: number } & (
+export type ServiceEvent =
   | t.TypeOf<typeof ServiceTold>
-  | { readonly type: 'object.created' | 'object.changed' | 'object.deleted' | 'effect.failed' }
-);
+  | { readonly type: 'service.addressesFree'; readonly addresses: readonly string[]; readonly node?: string }
+  | { readonly type: 'service.leaked'; readonly leaked: readonly Claim[] };

@@ -1,14 +1,16 @@
-// The decisions of a Service: it is there with what was claimed for it and what its load balancer has for it, and lets
-// go of what it needs no more. It never touches the world.
-import { assign, setup } from 'xstate';
-import type { KubeObject } from '../../schemas/object.ts';
-import type { Occurrence } from '../kernel/definition.ts';
-import { type Balanced, isBalanced, isNews, type KeptBalanced, occurrenceFor } from './balancer/balanced.ts';
+// The decisions of a Service: it waits for the address of its load balancer, keeps its Endpoint set in existence, and
+// releases the addresses and ports that it no longer needs.
+
+import { assign, enqueueActions, setup } from 'xstate';
+import type { Service } from '../../schemas/service/kind.ts';
+import { effect, kernelEffects, machineTypes } from '../kernel/registry/machine-types.ts';
+import { isBalanced, isNews, type KeptBalanced, occurrenceFor } from './balancer/balanced.ts';
 import type { ServiceEvent } from './events.ts';
 import { type Held, heldBy, isIn } from './held.ts';
+import type { Claim } from './sweep.ts';
 
 export interface ServiceContext {
-  readonly object: KubeObject;
+  readonly object: Service;
   /** What it holds since its last change. */
   readonly held: readonly Held[];
   /** What it holds and needs no more. */
@@ -17,78 +19,85 @@ export interface ServiceContext {
   readonly balanced?: KeptBalanced;
 }
 
-function balancedIn(event: ServiceEvent): Balanced {
-  return (event as Extract<ServiceEvent, { type: 'service.balanced' }>).balanced;
+/** True while a LoadBalancer Service has no external address, from the built-in load balancer or another. */
+export function isPending({ object: { spec, status }, balanced }: ServiceContext): boolean {
+  if (spec?.type !== 'LoadBalancer') return false;
+  return isBalanced(spec) ? balanced?.address === undefined : !status?.loadBalancer?.ingress?.length;
 }
 
 export const serviceMachine = setup({
-  types: { context: {} as ServiceContext, events: {} as ServiceEvent, tags: {} as 'settled' },
+  types: machineTypes<ServiceContext, ServiceEvent>(),
   actions: {
-    release: (() => {}) as (arg: unknown, params: { surplus: readonly Held[] }) => void,
+    ...kernelEffects,
+    allocateAddress: effect<{ addresses: readonly string[]; node?: string }>(),
+    release: effect<{ surplus: readonly Held[] }>(),
+    freeLeaked: effect<{ leaked: readonly Claim[] }>(),
     hold: assign(({ context }) => {
       const balanced = isBalanced(context.object.spec) ? context.balanced : undefined;
       const held = heldBy(context.object.spec, balanced);
       const surplus = [...context.surplus, ...context.held].filter((one) => !isIn(held, one));
       return { held, surplus, balanced };
     }),
-    balance: assign(({ context, event }) => {
-      const { balanced: before } = context;
-      const now = balancedIn(event);
-      const isAsBefore = before && (before.address === undefined) === (now.address === undefined);
-      return { balanced: { ...now, since: isAsBefore ? before.since : event.at } };
-    }),
-    note: (() => {}) as (arg: unknown, params: Occurrence) => void,
-    announce: (() => {}) as (arg: unknown, params: { fact: string } & Balanced) => void,
-    forget: assign(({ context, event }) => {
-      const { released } = event as Extract<ServiceEvent, { type: 'service.released' }>;
-      return { surplus: context.surplus.filter((one) => !isIn(released, one)) };
-    }),
   },
   guards: {
     hasSurplus: ({ context }) => context.surplus.length > 0,
-    isForeign: ({ context }) => !isBalanced(context.object.spec),
-    isNews: ({ context, event }) => isNews(context.balanced, balancedIn(event)),
+    isPending: ({ context }) => isPending(context),
+    hasAddress: ({ context }) => !isPending(context),
   },
 }).createMachine({
   id: 'service',
-  context: { object: {} as KubeObject, held: [], surplus: [] },
-  initial: 'present',
+  context: ({ input }) => ({ ...input, held: [], surplus: [] }),
+  initial: 'active',
   on: {
-    'service.balanced': [
-      // It was decided on for a Service that was another then.
-      { guard: 'isForeign' },
-      {
-        guard: 'isNews',
-        actions: [
-          { type: 'note', params: ({ event }) => occurrenceFor(event.balanced) },
-          { type: 'announce', params: ({ event }) => ({ fact: 'balanced', ...event.balanced }) },
-          'balance',
-          'hold',
-        ],
-      },
-      { actions: ['balance', 'hold'] },
-    ],
+    'object.created': { actions: 'hold' },
+    'object.changed': { actions: 'hold' },
+    'object.deleted': '.terminating',
+    'service.addressesFree': { actions: { type: 'allocateAddress', params: ({ event }) => event } },
+    'service.balanced': {
+      // The type or class may have changed while the address was allocated.
+      guard: ({ context }) => isBalanced(context.object.spec),
+      actions: enqueueActions(({ context: { balanced: before }, event: { balanced, at }, enqueue }) => {
+        if (isNews(before, balanced)) {
+          enqueue({ type: 'note', params: occurrenceFor(balanced) });
+          enqueue({ type: 'announce', params: { fact: 'balanced', ...balanced } });
+        }
+        const isAsBefore = before && (before.address === undefined) === (balanced.address === undefined);
+        enqueue.assign({ balanced: { ...balanced, since: isAsBefore ? before.since : at } });
+        enqueue('hold');
+      }),
+    },
+    'service.leaked': { actions: { type: 'freeLeaked', params: ({ event }) => event } },
+    'dependents.outdated': { actions: { type: 'writeObjects', params: ({ event }) => event } },
   },
   states: {
-    present: {
+    active: {
       tags: 'settled',
-      always: { guard: 'hasSurplus', target: 'releasing' },
-      on: {
-        'object.created': { actions: 'hold' },
-        'object.changed': { actions: 'hold' },
-        'object.deleted': 'leaving',
-      },
+      always: [
+        { guard: 'hasSurplus', target: 'releasing' },
+        { guard: 'isPending', target: 'pending' },
+      ],
+    },
+    pending: {
+      tags: 'settled',
+      always: [
+        { guard: 'hasSurplus', target: 'releasing' },
+        { guard: 'hasAddress', target: 'active' },
+      ],
     },
     releasing: {
       entry: { type: 'release', params: ({ context }) => ({ surplus: context.surplus }) },
       after: { 5000: { target: 'releasing', reenter: true } },
       on: {
-        'service.released': { target: 'present', actions: 'forget' },
+        'service.released': {
+          target: 'active',
+          actions: assign({
+            surplus: ({ context, event }) => context.surplus.filter((one) => !isIn(event.released, one)),
+          }),
+        },
         'object.changed': { target: 'releasing', reenter: true, actions: 'hold' },
-        'object.deleted': 'leaving',
       },
     },
-    leaving: {
+    terminating: {
       entry: {
         type: 'release',
         params: ({ context }) => ({ surplus: [...context.held, ...context.surplus] }),

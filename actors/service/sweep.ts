@@ -1,12 +1,14 @@
-// Frees claims that no Service has: of a creation that was never stored, or of a Service whose host died before it let
-// go. A claim is left alone for long enough that nobody can still be about to store what it is for: longer than a
-// host that was stopped may believe in its leases.
+// Finds leaked addresses and ports: allocated for a creation that was never stored, or for a Service whose host died
+// before it released them. One counts as leaked only after a paused host can no longer store the Service it is for.
+
 import { type ActorId, idOfKey, keyOf } from '../../messaging/identity.ts';
-import type { Timer } from '../../messaging/ports.ts';
-import type { Host } from '../kernel/host.ts';
+import type { Bucket, Timer } from '../../messaging/ports.ts';
+import { readModel } from '../kernel/dispatch/read-model.ts';
+import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
 import { type ActorRecord, decodeRecord } from '../kernel/record.ts';
 import type { Change } from '../kernel/view.ts';
 import { CLAIM_PLURALS, type ClaimKind, type ClaimSpec, claimIn, free } from './claim-key.ts';
+import { FIRST_SERVICE } from './first.ts';
 import { heldIn, isIn } from './held.ts';
 
 /** How long a claim may be without its Service. */
@@ -14,7 +16,7 @@ export const UNHELD_MS = 60_000;
 const SERVICES = 'services';
 const KINDS = Object.keys(CLAIM_PLURALS) as ClaimKind[];
 
-interface Claim {
+export interface Claim {
   readonly key: string;
   readonly revision: number;
   readonly kind: ClaimKind;
@@ -30,14 +32,16 @@ const serviceOf = ({ namespace, service }: ClaimSpec): ActorId => ({
 });
 
 export class ClaimSweep {
-  private readonly host: Host;
+  private readonly host: SourceHost;
+  private readonly notify: Notify;
   private readonly claims = new Map<string, Claim>();
   private readonly byService = new Map<string, Set<Claim>>();
   private readonly stopListening: () => void;
   private timer: Timer | undefined;
   private stopped = false;
 
-  constructor(host: Host) {
+  constructor(host: SourceHost, notify: Notify) {
+    this.notify = notify;
     this.host = host;
     const plurals = [SERVICES, ...Object.values(CLAIM_PLURALS)];
     this.stopListening = host.view.onEach(plurals, (change) => this.take(change));
@@ -88,34 +92,26 @@ export class ClaimSweep {
     if (this.stopped || this.timer) return;
     this.timer = this.host.world.clock.after(ms, () => {
       this.timer = undefined;
-      void this.look();
+      this.notify(FIRST_SERVICE);
+      if ([...this.claims.values()].some(({ unheldSince }) => unheldSince !== undefined))
+        this.lookIn(UNHELD_MS);
     });
   }
 
-  private async look(): Promise<void> {
-    const { clock, trace } = this.host.world;
-    const unheld = [...this.claims.values()].filter(({ unheldSince }) => unheldSince !== undefined);
-    for (const claim of unheld) {
-      if (this.stopped || clock.monotonic() - claim.unheldSince! < UNHELD_MS) continue;
-      try {
-        await this.free(claim);
-      } catch (error) {
-        trace.log('warn', 'a claim was not freed', { key: claim.key, message: String(error) });
-      }
-    }
-    if (unheld.length > 0) this.lookIn(UNHELD_MS);
+  /** The allocations that have had no Service for long enough. */
+  due(): Claim[] {
+    const now = this.host.world.clock.monotonic();
+    return [...this.claims.values()].filter(({ unheldSince = now }) => now - unheldSince >= UNHELD_MS);
   }
+}
 
-  /** The store is asked: what this view does not show may be there. */
-  private async free(claim: Claim): Promise<void> {
-    const { bucket } = this.host;
-    const id = serviceOf(claim.spec);
-    if (!this.host.owns(id)) return;
-    const entry = await bucket.get(keyOf(id));
-    const service = entry?.operation === 'put' ? decodeRecord(entry.value, entry.key) : undefined;
-    if (isHeld(claim, service)) return;
-    await free(bucket, claim.key, claim.revision);
-  }
+export const leaks = readModel((host, notify) => new ClaimSweep(host, notify));
+
+/** Reads the Service from the store first, since the view may lag. */
+export async function freeLeaked(bucket: Bucket, claim: Claim): Promise<void> {
+  const entry = await bucket.get(keyOf(serviceOf(claim.spec)));
+  const service = entry?.operation === 'put' ? decodeRecord(entry.value, entry.key) : undefined;
+  if (!isHeld(claim, service)) await free(bucket, claim.key, claim.revision);
 }
 
 function isHeld({ kind, spec }: Claim, service: ActorRecord | undefined): boolean {

@@ -24,7 +24,7 @@ import { PROVISIONERS } from './protocol.ts';
 import { SnapshotTable } from './snapshot/table.ts';
 import { claimKey, claimsOf } from './uses.ts';
 
-export const STORAGE_PLURALS = [
+const STORAGE_PLURALS = [
   'storageclasses',
   'persistentvolumes',
   'persistentvolumeclaims',
@@ -295,7 +295,7 @@ export class StorageTable {
 /** Claims that say nothing of a class stand here: no class has such a name. */
 export const NO_CLASS = ' ';
 
-function nodeOf({ object: node, actor }: ActorRecord): KnownNode {
+export function nodeOf({ object: node, actor }: ActorRecord): KnownNode {
   const { heldAt } = actor.context as Held;
   const { name, labels = {}, annotations = {} } = node.metadata;
   const { conditions = [] } = (node.status ?? {}) as { conditions?: { type: string; status: string }[] };

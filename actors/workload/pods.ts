@@ -83,11 +83,18 @@ export const end: PerformEffect = async ({ pods }: { pods: Readonly<Record<strin
   return undefined;
 };
 
-export const note: PerformEffect = async (occurrence: Occurrence, scope) => {
-  scope.note(occurrence);
-  return undefined;
-};
-
 export function podId({ self }: Pick<EffectScope, 'self'>, name: string) {
   return { plural: 'pods', namespace: self.namespace, name };
+}
+
+export function failedCreate(message: string): Occurrence {
+  return { type: 'Warning', reason: 'FailedCreate', message: `Error creating: ${message}` };
+}
+
+/** The entries of `now` that `before` does not have. */
+export function addedTo<T>(
+  before: Readonly<Record<string, T>>,
+  now: Readonly<Record<string, T>>,
+): Record<string, T> {
+  return Object.fromEntries(Object.entries(now).filter(([name, value]) => before[name] !== value));
 }

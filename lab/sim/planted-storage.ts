@@ -1,7 +1,9 @@
 // Faults planted in what claims and volumes owe their users: one volume for a claim, one claim for a volume, one pod
 // where that is asked for, and data that is kept.
+
+import type { PerformEffect } from '../../actors/kernel/definition.ts';
 import { NodeTable } from '../../actors/pod/node-table.ts';
-import { claimEffects } from '../../actors/volume/claim/effects.ts';
+import { PersistentVolumeClaim } from '../../actors/volume/claim/actor.ts';
 import { volumeMachine } from '../../actors/volume/persistent/machine.ts';
 import { type Planted, replaced } from './planting.ts';
 import { CALM, type Swarm } from './swarm.ts';
@@ -19,6 +21,8 @@ export const STORING: Partial<Swarm> = {
   safetyMs: 25_000,
   shapes: ['storing', 'server'],
 };
+
+const claimEffects = PersistentVolumeClaim.effects as Record<'bind' | 'provision', PerformEffect>;
 
 type Guards = Record<string, (...args: any[]) => boolean>;
 

@@ -1,9 +1,11 @@
 // Faults planted on purpose: each takes one promise away from the kernel or the agent, and the simulation has to
 // notice within a stated number of seeds. None needs a hook in production code: a port is wrapped, or one method of
 // one class is replaced for as long as the plant lasts. A simulator that finds none of these would prove nothing.
+
 import { Activation } from '../../actors/kernel/activation.ts';
 import { Deadlines } from '../../actors/kernel/deadlines.ts';
 import type { Decision } from '../../actors/kernel/decide.ts';
+import { Fences } from '../../actors/kernel/fences.ts';
 import { Host } from '../../actors/kernel/host.ts';
 import { Hosts } from '../../actors/kernel/hosts.ts';
 import { Shards } from '../../actors/kernel/shards.ts';
@@ -98,7 +100,7 @@ export const PLANTED: readonly Planted[] = [
     name: 'fence ignored by actors: a deposed sender is obeyed',
     noticed: ['a deposed sender is not obeyed'],
     withinSeeds: 10,
-    plant: () => replaced(Activation, 'checkFence', () => () => {}),
+    plant: () => replaced(Fences, 'check', () => () => {}),
   },
   {
     name: 'fence ignored by the model of an agent: a late order is obeyed',

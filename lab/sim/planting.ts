@@ -19,7 +19,8 @@ type Methods = Record<string, (this: any, ...args: any[]) => unknown>;
 /** Replaces one method of a class; `replacement` gets the original. */
 export function replaced(of: { prototype: object }, method: string, replacement: (original: any) => unknown) {
   const prototype = of.prototype as Methods;
-  const original = prototype[method]!;
+  const original = prototype[method];
+  if (!original) throw new Error(`there is no method ${method} to plant a fault in`);
   prototype[method] = replacement(original) as Methods[string];
   return {
     remove: () => {

@@ -1,6 +1,6 @@
 // Seeds of a Job under faults: never more pods than it may have, each success counted once, and it comes to its end. Each
 // fault that is planted is found. `SEED=7 npx jest specs/sim/jobs` runs one.
-import { Runs } from '../../actors/workload/job/runs.ts';
+import { Job } from '../../actors/workload/job/actor.ts';
 import { JobStorm } from '../support/job-storm.ts';
 
 const only = process.env.SEED;
@@ -17,10 +17,10 @@ test.each([
 ])(
   '%s: found within the seeds',
   async (_what, wrong, words) => {
-    const owner = Runs.prototype as any;
-    const { shown } = owner;
-    owner.shown = function planted(...args: unknown[]) {
-      const seen = shown.apply(this, args);
+    const owner = Job as any;
+    const { observe } = owner;
+    owner.observe = function planted(...args: unknown[]) {
+      const seen = observe.apply(this, args);
       return { ...seen, pods: seen.pods.map((pod: object) => ({ ...pod, ...wrong })) };
     };
     let found: string | undefined;
@@ -28,7 +28,7 @@ test.each([
       for (let seed = 0; seed < SEEDS && found === undefined; seed += 1)
         found = await new JobStorm(seed).run();
     } finally {
-      owner.shown = shown;
+      owner.observe = observe;
     }
     expect(found).toMatch(words);
   },

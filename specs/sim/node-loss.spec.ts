@@ -1,8 +1,9 @@
 // Seeds of lost nodes and of evictions: the brake, what pods bear, and disruption budgets hold at every commit; and each
 // fault that is planted is found by an invariant that is about it. `SEED=7 npx jest specs/sim/node-loss` runs one.
+
 import { Brake } from '../../actors/cluster/brake.ts';
-import { Tenants } from '../../actors/cluster/tenants.ts';
 import { PodDisruptionBudget } from '../../actors/disruption/actor.ts';
+import { Pod } from '../../actors/pod/actor.ts';
 import { LossStorm, type Theme } from '../support/loss-storm.ts';
 
 const only = process.env.SEED;
@@ -47,12 +48,13 @@ const PLANTS: readonly Plant[] = [
     plant: () =>
       replaced(
         Brake.prototype,
-        'check',
+        'due',
         () =>
           function unbraked(this: any) {
-            for (const { key, isReady, isEvicting } of this.nodes.values()) {
-              if (!isReady && !isEvicting) this.tell(key, 'node.evict');
-            }
+            const lost = [...this.nodes.values()].filter(
+              ({ isReady, isEvicting }) => !isReady && !isEvicting,
+            );
+            return new Map(lost.map(({ key }) => [key, 'node.evict']));
           },
       ),
   },
@@ -61,15 +63,10 @@ const PLANTS: readonly Plant[] = [
     theme: 'loss',
     noticed: ['a node that came back keeps its pods', 'everything settles'],
     plant: () =>
-      replaced(
-        Tenants.prototype,
-        'tell',
-        (tell) =>
-          function silent(this: any, key: string) {
-            const { ready, exists, taints } = this.stateOf(this.pods.get(key).node);
-            if (!(ready && exists && taints.length === 0)) tell.call(this, key);
-          },
-      ),
+      replaced(Pod, 'observe', (observe) => (scope: any) => {
+        const event = observe(scope);
+        return event?.ready && event.exists && event.taints.length === 0 ? undefined : event;
+      }),
   },
   {
     name: 'a budget says yes without looking',

@@ -1,6 +1,7 @@
 // Seeds of DaemonSets and StatefulSets that change under faults: their bounds hold at every revision, and everything
 // settles. Each fault that is planted is found. `SEED=7 npx jest specs/sim/sets` runs one.
-import { Showing } from '../../actors/workload/upkeep/showing.ts';
+import { strategy as daemon } from '../../actors/workload/daemon/plan.ts';
+import { strategy as stateful } from '../../actors/workload/stateful/plan.ts';
 import { DaemonStorm } from '../support/daemon-storm.ts';
 import { StatefulStorm } from '../support/stateful-storm.ts';
 
@@ -30,17 +31,15 @@ test.each([
 ])(
   '%s: found within the seeds',
   async (_what, Storm, planted, words) => {
-    const owner = Showing.prototype as any;
-    const { shown } = owner;
-    owner.shown = function wrong(...args: unknown[]) {
-      const seen = shown.apply(this, args);
-      return seen && { ...seen, pods: planted(seen.pods) };
-    };
+    const owner: any = Storm === DaemonStorm ? daemon : stateful;
+    const { plan } = owner;
+    owner.plan = (before: any, seen: any, at: number) =>
+      plan(before, { ...seen, pods: planted(seen.pods) }, at);
     let found: string | undefined;
     try {
       for (let seed = 0; seed < SEEDS && found === undefined; seed += 1) found = await new Storm(seed).run();
     } finally {
-      owner.shown = shown;
+      owner.plan = plan;
     }
     expect(found).toMatch(words);
   },

@@ -1,6 +1,6 @@
 // Seeds of a Deployment that changes under faults: its bounds hold at every commit, and everything settles. Each fault
 // that is planted is found. `SEED=7 npx jest specs/sim/workloads` runs one.
-import { Rollouts } from '../../actors/workload/deployment/rollouts.ts';
+import { Deployment } from '../../actors/workload/deployment/actor.ts';
 import { RolloutStorm } from '../support/rollout-storm.ts';
 
 const only = process.env.SEED;
@@ -17,10 +17,11 @@ test.each([
 ])(
   '%s: found within the seeds',
   async (_what, field, value, words) => {
-    const owner = Rollouts.prototype as any;
-    const { shown } = owner;
-    owner.shown = function planted(...args: unknown[]) {
-      const seen = shown.apply(this, args);
+    const owner = Deployment as any;
+    const { observe } = owner;
+    owner.observe = function planted(...args: unknown[]) {
+      const seen = observe.apply(this, args);
+      if (!seen?.sets) return seen;
       return { ...seen, sets: seen.sets.map((set: any) => ({ ...set, [field]: value(set) })) };
     };
     let found: string | undefined;
@@ -28,7 +29,7 @@ test.each([
       for (let seed = 0; seed < SEEDS && found === undefined; seed += 1)
         found = await new RolloutStorm(seed).run();
     } finally {
-      owner.shown = shown;
+      owner.observe = observe;
     }
     expect(found).toMatch(words);
   },

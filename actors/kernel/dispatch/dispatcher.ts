@@ -5,23 +5,23 @@
 // The message carries only its cause. The actor reads its dependencies from the view when its turn comes, so the
 // message stays small however many pods it has, and a late or repeated one is harmless. An actor also reconciles when
 // its own record changes and when a host takes over its shard, which is why the queue need not survive a crash.
+
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
-import type { World } from '../../../messaging/ports.ts';
 import type { ActorDefinition } from '../definition.ts';
 import { backOff, type KernelLimits } from '../limits.ts';
 import { sameJson } from '../merge.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { Router } from '../router.ts';
 import type { Change, Seen, View } from '../view.ts';
-import { RECONCILE, type Reconciled } from './observation.ts';
+import { RECONCILE, type Reconciled, type SharedRule } from './observation.ts';
 import { POSTPONE_MS } from './reconciler.ts';
 import { ownerRelation, type Relation, watchRelation } from './relations.ts';
+import type { SourceHost } from './watch.ts';
 import { type Processed, WorkQueue } from './work-queue.ts';
 
-export interface DispatcherHost {
-  readonly world: World;
+export interface DispatcherHost extends SourceHost {
+  readonly sharedRule: SharedRule | undefined;
   readonly limits: KernelLimits;
-  readonly view: View;
   readonly registry: Registry;
   readonly router: Router;
   /** True while this host has the lease of the actor's shard. */
@@ -42,6 +42,7 @@ export class Dispatcher {
   private readonly relations = new Map<string, Map<Relation, string>>();
   /** Undoes the registration of each kind. */
   private readonly registered = new Map<string, readonly (() => unknown)[]>();
+  private stopShared: (() => void) | undefined;
 
   constructor(host: DispatcherHost) {
     this.host = host;
@@ -52,6 +53,7 @@ export class Dispatcher {
 
   start(): void {
     const { view, registry } = this.host;
+    this.stopShared = this.host.sharedRule?.source(this.host, (key) => this.notify(key));
     for (const { kind } of registry.all) this.register(kind.plural);
     registry.onChange((plural) => {
       this.register(plural);
@@ -62,20 +64,22 @@ export class Dispatcher {
 
   stop(): void {
     this.queue.stop();
+    this.stopShared?.();
     for (const plural of this.registered.keys()) this.unregister(plural);
   }
 
   /** Queues an actor, if it exists, is owned here and has something to observe. */
   enqueue(key: string, cause = key): void {
     const entry = this.host.view.get(key);
-    if (entry && this.isWanted(entry)) this.queue.add(key, cause);
+    if (entry && !this.queue.has(key) && this.isWanted(entry)) this.queue.add(key, cause);
   }
 
   private isWanted(entry: Seen): boolean {
     const { registry, view } = this.host;
     const definition = registry.get(entry.key.slice(0, entry.key.indexOf('.')));
-    if (!definition?.observe || !this.host.keeps(idOfKey(entry.key))) return false;
-    return !view.isWhole || needsReconcile(definition, entry, view);
+    if (!definition || !this.host.keeps(idOfKey(entry.key))) return false;
+    if (!view.isWhole || this.host.sharedRule?.verbFor(entry, view)) return true;
+    return definition.observe !== undefined && needsReconcile(definition, entry, view);
   }
 
   private register(plural: string): void {
@@ -92,7 +96,7 @@ export class Dispatcher {
       ...owns.map((owned) => add(ownerRelation(kind, owned))),
       ...watches.map((watch) =>
         'source' in watch
-          ? watch.source(this.host.view, (key) => this.notify(key))
+          ? watch.source(this.host, (key) => this.notify(key))
           : add(watchRelation(kind, watch)),
       ),
     ]);
@@ -116,7 +120,7 @@ export class Dispatcher {
     for (const [relation, plural] of this.relations.get(key.slice(0, key.indexOf('.'))) ?? []) {
       if (view.count(plural) === 0) continue;
       try {
-        for (const actor of this.concerned(relation, change)) this.enqueue(actor, key);
+        for (const actor of this.concerned(relation, change)) this.queue.add(actor, key);
       } catch (error) {
         // The text of the error may quote the watched object, which can be a Secret.
         const fields = { kind: plural, key, error: error instanceof Error ? error.name : typeof error };
@@ -126,8 +130,9 @@ export class Dispatcher {
     }
   }
 
-  private concerned({ actorsOf, summary }: Relation, { now, before }: Change): string[] {
+  private concerned({ actorsOf, summary, isMapped }: Relation, { now, before }: Change): string[] {
     const { host } = this;
+    if (isMapped && summary && now && before && sameJson(summary(now), summary(before))) return [];
     const ownedHere = (entry: Seen | undefined) =>
       entry ? [...actorsOf(entry, host.view)].filter((key) => host.keeps(idOfKey(key))) : [];
     const [was, is] = [ownedHere(before), ownedHere(now)];

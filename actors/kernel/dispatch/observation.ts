@@ -1,9 +1,11 @@
 // What a kind's `observe` function reads and returns. It turns the objects that an actor depends on into one event
 // for the actor's machine. It runs in the actor's turn, under its supervision, and has no side effects.
+
 import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
+import type { Selector } from '../../../schemas/selector.ts';
 import type { Seen, View } from '../view.ts';
-import type { KindRef, ReferenceWatch, SelectorWatch } from './watch.ts';
+import type { KindRef, ReferenceWatch, SelectorWatch, SourceWatch } from './watch.ts';
 
 /** The message by which the dispatcher asks an actor to reconcile. */
 export const RECONCILE = 'actor.reconcile';
@@ -26,8 +28,8 @@ export interface ObserveScope<Context = any> {
   readonly nowMs: number;
   /** The objects of a kind in `owns` that this actor controls. */
   owned(kind: KindRef): Seen[];
-  /** The existing objects that one of the kind's `watches` selects or names. */
-  watched(watch: SelectorWatch | ReferenceWatch): Seen[];
+  /** The existing objects that one of the kind's `watches` selects or names. `selector` overrides its own. */
+  watched(watch: SelectorWatch | ReferenceWatch, selector?: Selector): Seen[];
   /** Reconciles again after `ms` at the latest. It is not stored: a host that takes over reconciles at once. */
   requeueIn(ms: number): void;
 }
@@ -38,3 +40,9 @@ export interface ObserveScope<Context = any> {
  * reconcile waits for them.
  */
 export type Observe<Context = any> = (scope: ObserveScope<Context>) => AnyEventObject | undefined;
+
+/** A rule for the objects of every kind, such as garbage collection. It goes before the kind's own `observe`. */
+export interface SharedRule extends SourceWatch {
+  /** The API verb to apply to the object, if any. */
+  verbFor(entry: Seen, view: View): AnyEventObject | undefined;
+}

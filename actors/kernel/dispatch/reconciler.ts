@@ -1,16 +1,21 @@
 // The actor's side of a reconcile message: runs the kind's `observe` and builds the message that the machine receives.
+
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { isVerb, type Loaded } from '../decide.ts';
 import type { ActorDefinition } from '../definition.ts';
 import type { Answer, Mail } from '../mailbox.ts';
 import { stateOf } from '../record.ts';
+import type { Effect } from '../step.ts';
 import type { Seen, View } from '../view.ts';
-import type { ObserveScope } from './observation.ts';
+import type { ObserveScope, SharedRule } from './observation.ts';
 import { controlledEntries, keyBeside, selectedEntries } from './relations.ts';
 import { schemaOf } from './watch.ts';
+import { WRITE_OBJECTS } from './writes.ts';
 
 /** Delay of a reconcile that cannot run yet. */
 export const POSTPONE_MS = 250;
+/** Writes that had no effect are repeated after this time. */
+const REWRITE_MS = 1_000;
 
 interface Actor {
   readonly id: ActorId;
@@ -25,9 +30,13 @@ interface Reply {
 export class Reconciler {
   private readonly actor: Actor;
   private readonly view: View;
-  private isPerforming = false;
+  private readonly sharedRule: SharedRule | undefined;
+  /** Effects that must finish before the next reconcile. */
+  private readonly running = new Set<Promise<void>>();
+  private reply: Reply = { read: 0 };
 
-  constructor(actor: Actor, view: View) {
+  constructor(actor: Actor, { view, sharedRule }: { view: View; sharedRule: SharedRule | undefined }) {
+    this.sharedRule = sharedRule;
     this.actor = actor;
     this.view = view;
   }
@@ -35,19 +44,27 @@ export class Reconciler {
   /** The message to decide on. It keeps its event when there is nothing to do. Throws what `observe` throws. */
   observe(mail: Mail, loaded: Loaded | undefined, nowMs: number): Mail {
     const reply: Reply = { read: 0 };
+    this.reply = reply;
     const answer = (given: Answer) => mail.answer(given.ok ? { ok: true, value: reply } : given);
     const idle = { ...mail, options: undefined, answer };
     const entry = this.view.get(keyOf(this.actor.id));
     // The dispatcher sends another message when the view shows the object.
     if (!loaded || !entry) return idle;
-    if (this.isPerforming || !this.view.isWhole) {
+    if (this.running.size > 0) {
+      reply.requeueMs = 0;
+      return { ...idle, answer: (given) => void Promise.all(this.running).then(() => answer(given)) };
+    }
+    if (!this.view.isWhole) {
       reply.requeueMs = POSTPONE_MS;
       return idle;
     }
     const isQuarantined = loaded.record.actor.quarantine !== undefined;
     try {
-      const event = this.actor.definition.observe?.(this.scope(loaded, entry, nowMs, reply));
-      return event && (!isQuarantined || isVerb(event)) ? { ...idle, event, isObserved: true } : idle;
+      const event =
+        this.sharedRule?.verbFor(entry, this.view) ??
+        this.actor.definition.observe?.(this.scope(loaded, entry, nowMs, reply));
+      if (event && isVerb(event)) return { ...idle, event, options: event.options };
+      return event && !isQuarantined ? { ...idle, event, isObserved: true } : idle;
     } catch (error) {
       if (isQuarantined) return idle;
       // A TroupeError would count as a refused request. This one is a fault of the kind.
@@ -55,12 +72,13 @@ export class Reconciler {
     }
   }
 
-  /** Replies when the effects of a step without a commit have finished, so that they do not overlap with the next. */
-  async replyAfter(mail: Mail, effects: readonly unknown[]): Promise<void> {
-    this.isPerforming = true;
-    await Promise.all(effects);
-    this.isPerforming = false;
-    mail.answer({ ok: true, value: undefined });
+  /** Holds the next reconcile back while an effect runs that it would otherwise request again. */
+  track({ type }: Effect, work: Promise<void> | undefined, isCommitted: boolean): void {
+    if (!work || (isCommitted && type !== WRITE_OBJECTS)) return;
+    if (type === WRITE_OBJECTS)
+      this.reply.requeueMs = Math.min(this.reply.requeueMs ?? REWRITE_MS, REWRITE_MS);
+    const running: Promise<void> = work.finally(() => this.running.delete(running));
+    this.running.add(running);
   }
 
   private scope({ record, revision }: Loaded, entry: Seen, nowMs: number, reply: Reply): ObserveScope {
@@ -77,14 +95,14 @@ export class Reconciler {
       view,
       nowMs,
       owned: (kind) => counted(controlledEntries(view, schemaOf(kind), object.metadata)),
-      watched(watch) {
+      watched(watch, given) {
         if ('references' in watch) {
           const keys = watch
             .references(object, entry)
             .map((name) => keyBeside(schemaOf(watch.kind), name, entry.key));
           return counted(keys.flatMap((key) => view.get(key) ?? []));
         }
-        const selector = watch.selector(object, entry);
+        const selector = given ?? watch.selector(object, entry);
         return selector
           ? counted(selectedEntries(view, watch, selector, { kind: actor.definition.kind, object }))
           : [];

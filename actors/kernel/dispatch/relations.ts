@@ -22,6 +22,8 @@ export interface Relation {
   /** Of the watched kind. */
   readonly plural: string;
   readonly summary: KindWatch['summary'];
+  /** Equal summaries mean equal actors, so the cheaper comparison can come first. */
+  readonly isMapped?: boolean;
   /** Keys of the actors that this revision of a watched object concerns. */
   actorsOf(entry: Seen, view: View): Iterable<string>;
 }
@@ -47,7 +49,7 @@ export function watchRelation(own: Kind, watch: Exclude<Watch, SourceWatch>): Re
   if ('references' in watch) return { ...base, actorsOf: referring(own, watch) };
   const actorsOf = (entry: Seen, view: View) =>
     [...watch.actors(entry.record.object, { entry, view })].map((name) => keyBeside(own, name, entry.key));
-  return { ...base, actorsOf };
+  return { ...base, actorsOf, isMapped: true };
 }
 
 /** The key of an object that the object with the key `from` names. */

@@ -1,5 +1,8 @@
 // What a definition declares in `owns` and `watches`: which other objects concern an actor.
+
 import type { ActorId } from '../../../messaging/identity.ts';
+import type { Bucket, World } from '../../../messaging/ports.ts';
+import type { Subjects } from '../../../messaging/subjects.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { Selector } from '../../../schemas/selector.ts';
 import type { Seen, View } from '../view.ts';
@@ -32,14 +35,34 @@ export interface ReferenceWatch<Own = any> extends KindWatch {
   readonly references: (object: Own, entry: Seen) => readonly ObjectName[];
 }
 
-/** Any other relation: `actors` maps a watched object, before and after a change, to the actors that it concerns. */
+/**
+ * Any other relation: `actors` maps a watched object, before and after a change, to the actors that it concerns.
+ * A `summary` must cover the fields that `actors` reads.
+ */
 export interface MappedWatch extends KindWatch {
   readonly actors: (object: any, at: { readonly entry: Seen; readonly view: View }) => Iterable<ObjectName>;
 }
 
-/** Changes of a read model that is derived from the view. `notify` takes an actor's key. Returns an unsubscribe. */
+/** What a read model may use of its host. */
+export interface SourceHost {
+  readonly world: World;
+  readonly view: View;
+  readonly bucket: Bucket;
+  readonly subjects: Subjects;
+  /** The kinds that the host knows. */
+  readonly registry: {
+    readonly all: readonly { readonly kind: Kind }[];
+    onChange(listener: () => void): () => void;
+  };
+  owns(id: ActorId): boolean;
+}
+
+/** Has the actor with this key reconcile, if this host owns it. */
+export type Notify = (key: string) => void;
+
+/** An input that is not one stored object; see `readModel`. Returns a function that stops it. */
 export interface SourceWatch {
-  readonly source: (view: View, notify: (key: string) => void) => () => void;
+  readonly source: (host: SourceHost, notify: Notify) => () => void;
 }
 
 export type Watch<Own = any> = SelectorWatch<Own> | ReferenceWatch<Own> | MappedWatch | SourceWatch;

@@ -10,12 +10,12 @@ export interface Processed {
   readonly pauseMs?: number;
 }
 
-/** `cause`: what queued the key first. `failures`: failed calls in a row. Undefined: there was nothing to do. */
+/** `cause`: what queued the key. `failures`: failed calls in a row. Undefined: there was nothing to do. */
 export type Process = (key: string, cause: string, failures: number) => Promise<Processed> | undefined;
 
 const MAX_IN_FLIGHT = 128;
 /** Keys taken in one turn of the event loop. */
-const MAX_PER_TURN = 256;
+const MAX_PER_TURN = 50;
 const FIRST_RETRY_MS = 50;
 const MAX_RETRY_MS = 5_000;
 /** Longer timers overflow. */
@@ -39,13 +39,17 @@ export class WorkQueue {
     this.process = process;
   }
 
+  has(key: string): boolean {
+    return this.ready.has(key);
+  }
+
+  /** Of several causes, another object is kept in preference to the key itself. */
   add(key: string, cause: string): void {
-    if (this.busy.has(key)) this.busy.set(key, this.busy.get(key) ?? cause);
-    else if (!this.ready.has(key)) {
-      this.cancelTimer(key);
-      this.ready.set(key, cause);
-      this.schedule();
-    }
+    const causes: Map<string, string | undefined> = this.busy.has(key) ? this.busy : this.ready;
+    if ((causes.get(key) ?? key) === key) causes.set(key, cause);
+    if (this.busy.has(key)) return;
+    this.cancelTimer(key);
+    this.schedule();
   }
 
   /** Drops the pending retry or requeue of a key. */

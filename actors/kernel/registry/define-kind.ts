@@ -1,4 +1,5 @@
 // `defineKind`: builds the definition of a kind from its schema, machine and effects.
+
 import type * as t from 'io-ts';
 import type { AnyEventObject, AnyStateMachine, ContextFrom, StateMachine, StateValueFrom } from 'xstate';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -7,6 +8,7 @@ import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
 import { validateUpdate } from '../../../schemas/validate.ts';
 import type { ActorDefinition, EffectScope } from '../definition.ts';
 import type { Observe } from '../dispatch/observation.ts';
+import { writeObjects } from '../dispatch/writes.ts';
 
 type ActionOf<M> =
   M extends StateMachine<any, any, any, any, infer Action, any, any, any, any, any, any, any, any, any>
@@ -46,7 +48,7 @@ export function defineKind<M extends AnyStateMachine>(options: KindOptions<M>): 
       if (events) return decodeOrThrow(events, value, `an event for a ${schema.kind}`);
       throw new TroupeError('BAD_REQUEST', `a ${schema.kind} accepts only the verbs of the API`);
     },
-    effects: { note: async (occurrence, scope) => void scope.note(occurrence), ...effects },
+    effects: { note: async (occurrence, scope) => void scope.note(occurrence), writeObjects, ...effects },
     checkUpdate: (before, after) => void orThrow(validateUpdate(before, after, schema)),
     ...(rest as Pick<ActorDefinition, 'machine'>),
   };

@@ -1,9 +1,12 @@
 // Types and declared actions for the `setup()` of a kind's machine, so that it needs no casts.
+
 import type { ErrorCode } from '../../../schemas/errors.ts';
 import type { Occurrence } from '../definition.ts';
+import type { DependentsOutdated } from '../dispatch/writes.ts';
 
 /** Events that the kernel sends to every machine. */
 export type KernelEvent =
+  | DependentsOutdated
   | { readonly type: 'object.created' }
   | { readonly type: 'object.changed' }
   | { readonly type: 'object.statusChanged' }
@@ -42,8 +45,23 @@ export function effect<Params = undefined>(): (args: unknown, params: Params) =>
   return DECLARED;
 }
 
-/** Effects that the kernel implements: `announce` publishes a fact, and `note` records a Kubernetes Event. */
+/** Effects that the kernel implements. */
 export const kernelEffects = {
+  /** Publishes a fact. */
   announce: effect<{ readonly fact: string; readonly [field: string]: unknown }>(),
+  /** Records a Kubernetes Event. */
   note: effect<Occurrence>(),
+  /** Creates, updates and deletes other objects. */
+  writeObjects: effect<Pick<DependentsOutdated, 'writes'>>(),
 };
+
+/**
+ * For states that follow from the context. `leave(state)` gives the `always` transitions to each other state,
+ * guarded by the machine's `is` guard.
+ */
+export function transitionsBetween<const State extends string>(states: readonly State[]) {
+  return (state: State) =>
+    states
+      .filter((target) => target !== state)
+      .map((target) => ({ target, guard: { type: 'is' as const, params: target } }));
+}

@@ -5,12 +5,24 @@ import type { RecordUpgrade } from '../versions.ts';
 /** New state by former state. A function chooses it from the context. States that are not listed keep their name. */
 type StateMap<Context> = Readonly<Record<string, string | ((context: Context) => string)>>;
 
-/** `down` is applied while hosts of the previous version are running. Pending `after` timers move with the state. */
-export function renameStates<Context>(maps: {
-  up: StateMap<Context>;
-  down: StateMap<Context>;
-}): RecordUpgrade {
-  return { up: (record) => renamed(record, maps.up), down: (record) => renamed(record, maps.down) };
+interface Renaming<Context> {
+  readonly up: StateMap<Context>;
+  /** Applied while hosts of the previous version are running. */
+  readonly down: StateMap<Context>;
+  /** Optional fields of the context that the previous version does not know. */
+  readonly added?: readonly string[];
+}
+
+/** Pending `after` timers move with their state. */
+export function renameStates<Context>({ up, down, added = [] }: Renaming<Context>): RecordUpgrade {
+  return {
+    up: (record) => renamed(record, up),
+    down(record) {
+      const { object, actor } = renamed(record, down);
+      const known = Object.entries(actor.context).filter(([field]) => !added.includes(field));
+      return { object, actor: { ...actor, context: Object.fromEntries(known) } };
+    },
+  };
 }
 
 function renamed<Context>(record: ActorRecord, map: StateMap<Context>): ActorRecord {

@@ -4,9 +4,10 @@
 // those behind it, whoever holds them; and it wakes those that it holds itself. So a change costs no write but for pods
 // that have a chance. Nothing rests on it being heard: a pod that is not woken asks again by itself, later each time,
 // and a host that takes over a shard looks at all that wait there.
+
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { Timer } from '../../../messaging/ports.ts';
-import type { Host } from '../../kernel/host.ts';
+import type { Notify, SourceHost } from '../../kernel/dispatch/watch.ts';
 import type { Seen } from '../../kernel/view.ts';
 import { type NodeTable, nodeTableOf } from '../node-table.ts';
 import { Look } from './look.ts';
@@ -35,7 +36,8 @@ export const WAKER: WakerLimits = {
 };
 
 export class Waker {
-  private readonly host: Host;
+  private readonly host: SourceHost;
+  private readonly notify: Notify;
   private readonly limits: WakerLimits;
   private readonly table: NodeTable;
   private readonly waiting = new WaitingPods();
@@ -48,7 +50,8 @@ export class Waker {
   private checking: Timer | undefined;
   private isStopped = false;
 
-  constructor(host: Host, limits: WakerLimits = WAKER) {
+  constructor(host: SourceHost, notify: Notify, limits: WakerLimits = WAKER) {
+    this.notify = notify;
     this.host = host;
     this.limits = limits;
     this.table = nodeTableOf(host.view);
@@ -120,9 +123,13 @@ export class Waker {
     if (!this.host.owns(id)) return;
     pod.where = undefined;
     this.woken.set(pod.key, this.host.world.clock.monotonic());
-    this.host.deliver(id, { type: 'pod.place' }, ({ ok }) => {
-      if (!ok) this.woken.delete(pod.key);
-    });
+    this.notify(pod.key);
+  }
+
+  /** True when it is the turn of the pod, as stored at `revision`, to be scheduled again. */
+  isWoken(key: string, revision: number): boolean {
+    const pod = this.woken.has(key) ? this.waiting.get(key) : undefined;
+    return pod?.revision === revision && !pod.isPlacing;
   }
 
   private checkLater(): void {

@@ -14,24 +14,18 @@ export class Offers {
   /** Volumes by the keys of their claims. */
   private readonly claims = new Map<string, string>();
 
-  get size(): number {
-    return this.claims.size;
-  }
-
   add(volume: string, claim: string): void {
     this.end(claim);
     this.volumes.add(volume);
     this.claims.set(claim, volume);
   }
 
-  /** It has a volume, or has not taken this one. */
-  end(claim: string): void {
-    this.volumes.delete(this.claims.get(claim) ?? '');
+  /** Withdraws the offer to a claim, and returns the volume that was offered. */
+  end(claim: string): string | undefined {
+    const volume = this.claims.get(claim);
+    this.volumes.delete(volume ?? '');
     this.claims.delete(claim);
-  }
-
-  endUnless(isKept: (claim: string) => boolean): void {
-    for (const claim of [...this.claims.keys()]) if (!isKept(claim)) this.end(claim);
+    return volume;
   }
 
   isOffered(volume: string): boolean {

@@ -24,10 +24,3 @@ export function claimFor(pod: KubeObject, key: string): VolumeClaim | undefined 
     spec: use.template.spec,
   };
 }
-
-/** The pod that a claim was made for. */
-export function ownerOf({
-  metadata,
-}: VolumeClaim): { readonly name: string; readonly uid: string } | undefined {
-  return metadata.ownerReferences?.find(({ kind, controller }) => kind === 'Pod' && controller);
-}

@@ -1,21 +1,21 @@
 // The PersistentVolume actor: its machine, events, effects and status tied together for the kernel.
-import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
-import { validateUpdate } from '../../../schemas/validate.ts';
+
 import { volumeKind } from '../../../schemas/volume/persistent-volume.ts';
-import { defineActor } from '../../kernel/definition.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
 import { keepClaim } from './admission.ts';
 import { volumeEffects } from './effects.ts';
 import { VolumeEvent } from './events.ts';
 import { volumeMachine } from './machine.ts';
+import { volumeReconciliation } from './observe.ts';
 import { answerOfVolume, volumeStatus } from './status.ts';
 
-export const PersistentVolume = defineActor({
-  kind: volumeKind,
+export const PersistentVolume = defineKind({
+  schema: volumeKind,
   machine: volumeMachine,
-  decodeEvent: (value) => decodeOrThrow(VolumeEvent, value, 'an event for a PersistentVolume'),
+  events: VolumeEvent,
+  ...volumeReconciliation,
   effects: volumeEffects,
   status: volumeStatus,
   answer: answerOfVolume,
   claim: keepClaim,
-  checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
 });

@@ -1,18 +1,18 @@
 // The VolumeSnapshot actor: its machine, events, effects and status tied together for the kernel.
-import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
-import { validateUpdate } from '../../../schemas/validate.ts';
+
 import { snapshotKind } from '../../../schemas/volume/snapshot.ts';
-import { defineActor } from '../../kernel/definition.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
 import { snapshotEffects } from './effects.ts';
 import { SnapshotEvent } from './events.ts';
 import { snapshotMachine } from './machine.ts';
+import { snapshotReconciliation } from './observe.ts';
 import { snapshotStatus } from './status.ts';
 
-export const VolumeSnapshot = defineActor({
-  kind: snapshotKind,
+export const VolumeSnapshot = defineKind({
+  schema: snapshotKind,
   machine: snapshotMachine,
-  decodeEvent: (value) => decodeOrThrow(SnapshotEvent, value, 'an event for a VolumeSnapshot'),
+  events: SnapshotEvent,
+  ...snapshotReconciliation,
   effects: snapshotEffects,
   status: snapshotStatus,
-  checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
 });

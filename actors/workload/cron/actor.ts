@@ -1,25 +1,33 @@
 // The actor of a CronJob: its machine, events, effects and status tied together for the kernel.
 
-import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { validateUpdate } from '../../../schemas/validate.ts';
 import { type CronJobStatus, cronJobKind } from '../../../schemas/workload/cron-job.ts';
-import { defineActor } from '../../kernel/definition.ts';
+import { jobKind } from '../../../schemas/workload/job.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { renameStates } from '../../kernel/registry/rename-states.ts';
 import type { State } from '../../kernel/step.ts';
 import { limitReplicas } from '../limits.ts';
 import { cronJobEffects } from './effects.ts';
 import { CronTold } from './events.ts';
-import { cronJobMachine } from './machine.ts';
+import { cronJobMachine, stateFor } from './machine.ts';
+import { jobSummary, observeJobs } from './observe.ts';
 import type { CronContext } from './plan.ts';
 
-export const CronJob = defineActor({
-  kind: cronJobKind,
+export const CronJob = defineKind({
+  schema: cronJobKind,
   machine: cronJobMachine,
-  decodeEvent: (value) => decodeOrThrow(CronTold, value, 'an event for a CronJob'),
+  events: CronTold,
+  owns: [{ kind: jobKind, summary: jobSummary }],
+  observe: observeJobs,
+  upgrades: [
+    renameStates({
+      up: { working: 'syncing', resting: stateFor },
+      down: { syncing: 'working', waiting: 'resting', active: 'resting', suspended: 'resting' },
+    }),
+  ],
   effects: cronJobEffects,
   status: cronJobStatus,
   checkLimits: limitReplicas(cronJobKind, 'spec.jobTemplate.spec.parallelism'),
-  checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
 });
 
 function cronJobStatus({ context }: State<CronContext>): CronJobStatus {

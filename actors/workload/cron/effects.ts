@@ -46,7 +46,7 @@ const end: PerformEffect = async ({ jobs }: { jobs: CronContext['ending'] }, sco
   return undefined;
 };
 
-export const cronJobEffects = { make, end };
+export const cronJobEffects = { createJob: make, deleteJobs: end };
 
 function jobFor(cronJob: CronJob, name: string, time: number): KubeObject {
   const { metadata = {}, spec } = cronJob.spec!.jobTemplate;

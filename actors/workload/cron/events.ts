@@ -34,8 +34,4 @@ export type CronUnmade = t.TypeOf<typeof CronUnmade>;
 
 export const CronTold = t.union([CronSeen, CronUnmade]);
 
-/** Every event also carries `at`, epoch milliseconds, given by the kernel. */
-export type CronEvent = { readonly at: number } & (
-  | t.TypeOf<typeof CronTold>
-  | { readonly type: 'object.changed' | 'object.deleted' | 'effect.failed' | 'cronjob.due' }
-);
+export type CronEvent = t.TypeOf<typeof CronTold> | { readonly type: 'cronjob.due' };

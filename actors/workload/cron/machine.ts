@@ -1,71 +1,77 @@
-// The decisions of a CronJob: the clock wakes it, its Jobs are shown to it, and it has the next one made and old ones
-// go. It never touches the world.
-import { assign, cancel, enqueueActions, raise, setup } from 'xstate';
-import type { KubeObject } from '../../../schemas/object.ts';
-import type { CronEvent, CronSeen, CronUnmade } from './events.ts';
+// The decisions of a CronJob: it creates a Job for each scheduled time, and deletes those beyond the history limits.
+import { assign, enqueueActions, setup } from 'xstate';
+import {
+  effect,
+  kernelEffects,
+  machineTypes,
+  transitionsBetween,
+} from '../../kernel/registry/machine-types.ts';
+import { REPEAT_MS } from '../batches.ts';
+import type { CronEvent } from './events.ts';
 import { type CronContext, dueAt, isNews, planOf } from './plan.ts';
 
+const STATES = ['syncing', 'waiting', 'active', 'suspended'] as const;
+type CronState = (typeof STATES)[number];
+const leave = transitionsBetween(STATES);
+
+export function stateFor({ object, making, ending, active }: CronContext): CronState {
+  if (making !== undefined || Object.keys(ending).length > 0) return 'syncing';
+  if (object.spec!.suspend) return 'suspended';
+  return active.length > 0 ? 'active' : 'waiting';
+}
+
 export const cronJobMachine = setup({
-  types: { context: {} as CronContext, events: {} as CronEvent, tags: {} as 'settled' },
+  types: machineTypes<CronContext, CronEvent>(),
   actions: {
-    make: (() => {}) as (arg: unknown, params: Pick<CronContext, 'making' | 'madeFor'>) => void,
-    end: (() => {}) as (arg: unknown, params: { jobs: CronContext['ending'] }) => void,
-    see: assign(({ context, event }) => {
-      return { making: undefined, ...planOf(context, event as CronSeen, event.at) };
+    ...kernelEffects,
+    createJob: effect<Pick<CronContext, 'making' | 'madeFor'>>(),
+    deleteJobs: effect<{ jobs: CronContext['ending'] }>(),
+    setTimer: enqueueActions(({ context, event: { at }, enqueue }) => {
+      const type = 'cronjob.due';
+      const due = dueAt(context, at);
+      enqueue.cancel(type);
+      if (due !== undefined) enqueue.raise({ type, at }, { id: type, delay: due - at });
     }),
-    /** What is due shows with the next look at its Jobs. */
-    wake: assign({ wokenAt: ({ event }) => event.at }),
-    watchTheClock: enqueueActions(({ context, event, enqueue }) => {
-      const due = dueAt(context, event.at);
-      enqueue(cancel('cronjob.due') as never);
-      if (due === undefined) return;
-      const delay = due - event.at;
-      enqueue(raise({ type: 'cronjob.due' } as never, { id: 'cronjob.due', delay }) as never);
-    }),
-    forget: assign({ making: undefined }),
   },
-  guards: {
-    isNews: ({ context, event }) => isNews(context, event as CronSeen, event.at),
-    isOfNow: ({ context, event }) => (event as CronUnmade).name === context.making,
-    hasWork: ({ context }) => hasWork(context),
-    isDone: ({ context }) => !hasWork(context),
-  },
+  guards: { is: ({ context }, state: CronState) => stateFor(context) === state },
 }).createMachine({
   id: 'cronjob',
-  context: { object: {} as KubeObject, ending: {}, active: [], wokenAt: 0, seenAt: 0, generation: 0 },
-  initial: 'resting',
+  context: ({ input }) => ({ ...input, ending: {}, active: [], wokenAt: 0, seenAt: 0, generation: 0 }),
+  initial: 'waiting',
   on: {
-    'cronjob.due': { actions: ['wake', 'watchTheClock'] },
+    'cronjob.seen': {
+      guard: ({ context, event }) => isNews(context, event, event.at),
+      target: '.syncing',
+      actions: enqueueActions(({ context, event, enqueue }) => {
+        const after = planOf(context, event, event.at);
+        enqueue.assign({ making: undefined, ...after });
+        enqueue('setTimer');
+        if (after.madeFor !== context.madeFor)
+          enqueue({ type: 'announce', params: { fact: 'scheduled', job: after.making } });
+      }),
+    },
+    // The commit causes a reconcile, which creates the Job that is due.
+    'cronjob.due': { actions: [assign({ wokenAt: ({ event }) => event.at }), 'setTimer'] },
     'object.deleted': '.gone',
   },
   states: {
-    resting: {
-      tags: 'settled',
-      always: { guard: 'hasWork', target: 'working' },
-      on: { 'cronjob.seen': { guard: 'isNews', actions: ['see', 'watchTheClock'] } },
-    },
-    // Asked for with each change, and when nothing has come of it for longer than an answer may take.
-    working: {
+    syncing: {
       entry: [
-        { type: 'make', params: ({ context: { making, madeFor } }) => ({ making, madeFor }) },
-        { type: 'end', params: ({ context }) => ({ jobs: context.ending }) },
+        { type: 'createJob', params: ({ context: { making, madeFor } }) => ({ making, madeFor }) },
+        { type: 'deleteJobs', params: ({ context }) => ({ jobs: context.ending }) },
       ],
-      always: { guard: 'isDone', target: 'resting' },
-      after: { 20000: { target: 'working', reenter: true } },
+      always: leave('syncing'),
+      after: { [REPEAT_MS]: { target: 'syncing', reenter: true } },
       on: {
-        'cronjob.seen': {
-          guard: 'isNews',
-          target: 'working',
-          reenter: true,
-          actions: ['see', 'watchTheClock'],
+        'cronjob.unmade': {
+          guard: ({ context, event }) => event.name === context.making,
+          actions: assign({ making: undefined }),
         },
-        'cronjob.unmade': { guard: 'isOfNow', actions: 'forget' },
       },
     },
+    waiting: { tags: 'settled' },
+    active: { tags: 'settled' },
+    suspended: { tags: 'settled' },
     gone: { type: 'final' },
   },
 });
-
-function hasWork({ making, ending }: CronContext): boolean {
-  return making !== undefined || Object.keys(ending).length > 0;
-}

@@ -3,14 +3,13 @@
 // A Job is called by the minute that it is for, and that minute is stored here before the Job is asked for. So there is
 // one Job for a time, whoever holds the CronJob, and none for a time before that. Of several that were missed the last
 // one counts.
-import type { KubeObject } from '../../../schemas/object.ts';
 import type { CronJob, CronJobSpec } from '../../../schemas/workload/cron-job.ts';
 import { lastTime, nextTime } from '../../../schemas/workload/schedule.ts';
 import { sameJson } from '../../kernel/merge.ts';
 import type { CronSeen, RunSeen } from './events.ts';
 
 export interface CronContext {
-  readonly object: KubeObject;
+  readonly object: CronJob;
   /** The time of its schedule that the last Job was made for. */
   readonly madeFor?: number;
   /** The Job that was asked for and that no view has shown yet. */

@@ -1,12 +1,15 @@
 // The actor of a DaemonSet: its plan, effects and status tied together for the kernel.
-import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
-import { validateUpdate } from '../../../schemas/validate.ts';
+
 import { type DaemonSet as Daemons, daemonSetKind } from '../../../schemas/workload/daemon-set.ts';
-import { defineActor, type PerformEffect } from '../../kernel/definition.ts';
-import { end, makePods, note } from '../pods.ts';
+import type { PerformEffect } from '../../kernel/definition.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
+import type { State } from '../../kernel/step.ts';
+import { end, makePods } from '../pods.ts';
 import { UpkeepTold } from '../upkeep/events.ts';
-import { upkeepMachine } from '../upkeep/machine.ts';
-import { FIRST_CONTEXT, planOf } from './plan.ts';
+import { upkeepMachine, upkeepUpgrade } from '../upkeep/machine.ts';
+import { adoption, OWNS } from '../upkeep/observe.ts';
+import { nodeChanges, observePods } from './observe.ts';
+import { strategy } from './plan.ts';
 import { podOn } from './pod.ts';
 import { daemonStatus } from './status.ts';
 
@@ -17,11 +20,14 @@ const make: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, str
   return unmade && { type: 'pods.unmade', ...unmade };
 };
 
-export const DaemonSet = defineActor({
-  kind: daemonSetKind,
-  machine: upkeepMachine('daemonset', FIRST_CONTEXT, planOf),
-  decodeEvent: (value) => decodeOrThrow(UpkeepTold, value, 'an event for a DaemonSet'),
-  effects: { make, end, note },
-  status: daemonStatus,
-  checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
+export const DaemonSet = defineKind({
+  schema: daemonSetKind,
+  machine: upkeepMachine(strategy),
+  events: UpkeepTold,
+  owns: OWNS,
+  watches: [adoption.orphans, nodeChanges],
+  observe: observePods,
+  upgrades: [upkeepUpgrade(strategy)],
+  effects: { createPods: make, deletePods: end },
+  status: (state: State) => daemonStatus(state),
 });

@@ -3,11 +3,13 @@
 //
 // A node gets its pod only when nothing of the one before is left there, but for a new pod beside the old one while
 // `maxSurge` allows it. Who is not available serves nobody, so a former template is replaced there first and freely.
+
 import { shareOf } from '../../../schemas/share.ts';
 import type { DaemonSet, DaemonSetSpec } from '../../../schemas/workload/daemon-set.ts';
 import { generatedName } from '../../kernel/naming.ts';
 import type { Fit, PodSeen, PodsSeen } from '../upkeep/events.ts';
 import { templateHash } from '../upkeep/hash.ts';
+import type { Strategy } from '../upkeep/machine.ts';
 import { Look, NOTHING_YET, type Plan, type UpkeepContext } from '../upkeep/plan.ts';
 
 /** How many nodes … */
@@ -37,6 +39,16 @@ interface Post {
   readonly old: readonly PodSeen[];
   readonly fresh: readonly PodSeen[];
 }
+
+export const strategy: Strategy<DaemonContext> = {
+  id: 'daemonset',
+  initial: FIRST_CONTEXT,
+  plan: planOf,
+  isComplete({ object, tally }) {
+    const { type } = (object as DaemonSet).spec!.updateStrategy ?? {};
+    return tally.available === tally.desired && (type === 'OnDelete' || tally.updated === tally.desired);
+  },
+};
 
 export function planOf(before: DaemonContext, seen: PodsSeen, at: number): Plan<DaemonContext> {
   const { metadata, spec } = before.object as DaemonSet;

@@ -1,23 +1,39 @@
 // The actor of a Deployment: its machine, events, effects and status tied together for the kernel.
 
-import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
-import { validateUpdate } from '../../../schemas/validate.ts';
 import { deploymentKind } from '../../../schemas/workload/deployment.ts';
-import { defineActor } from '../../kernel/definition.ts';
+import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { renameStates } from '../../kernel/registry/rename-states.ts';
 import { limitReplicas } from '../limits.ts';
 import { scale } from '../scale.ts';
 import { deploymentEffects } from './effects.ts';
 import { DeploymentTold } from './events.ts';
-import { deploymentMachine } from './machine.ts';
+import { deploymentMachine, stateFor } from './machine.ts';
+import { adoption, observeSets, setSummary } from './observe.ts';
 import { deploymentStatus } from './status.ts';
 
-export const Deployment = defineActor({
-  kind: deploymentKind,
+export const Deployment = defineKind({
+  schema: deploymentKind,
   machine: deploymentMachine,
-  decodeEvent: (value) => decodeOrThrow(DeploymentTold, value, 'an event for a Deployment'),
+  events: DeploymentTold,
+  owns: [{ kind: replicaSetKind, summary: setSummary }],
+  watches: [adoption.orphans],
+  observe: observeSets,
+  upgrades: [
+    renameStates({
+      up: { working: 'scaling', resting: stateFor },
+      down: {
+        scaling: 'working',
+        progressing: 'resting',
+        available: 'resting',
+        paused: 'resting',
+        stalled: 'resting',
+      },
+      added: ['completedGeneration'],
+    }),
+  ],
   effects: deploymentEffects,
   status: deploymentStatus,
   verbs: { scale },
   checkLimits: limitReplicas(deploymentKind),
-  checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
 });

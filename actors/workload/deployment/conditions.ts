@@ -41,7 +41,7 @@ export interface Course {
 }
 
 const AVAILABLE = 'NewReplicaSetAvailable';
-const OVERDUE = 'ProgressDeadlineExceeded';
+export const OVERDUE = 'ProgressDeadlineExceeded';
 const PAUSED = 'DeploymentPaused';
 /** A deadline that means none. */
 const NEVER_SECONDS = 2 ** 31 - 1;

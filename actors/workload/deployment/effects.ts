@@ -94,4 +94,4 @@ const end: PerformEffect = async ({ sets }: { sets: Readonly<Record<string, stri
   return undefined;
 };
 
-export const deploymentEffects = { make, order, end };
+export const deploymentEffects = { createSet: make, scaleSets: order, deleteSets: end };

@@ -50,8 +50,4 @@ export const DeploymentCollided = t.type(
 
 export const DeploymentTold = t.union([DeploymentSeen, DeploymentCollided]);
 
-/** Every event also carries `at`, epoch milliseconds, given by the kernel. */
-export type DeploymentEvent = { readonly at: number } & (
-  | t.TypeOf<typeof DeploymentTold>
-  | { readonly type: 'object.changed' | 'object.deleted' | 'effect.failed' | 'deployment.overdue' }
-);
+export type DeploymentEvent = t.TypeOf<typeof DeploymentTold> | { readonly type: 'deployment.overdue' };

@@ -1,60 +1,57 @@
-// The decisions of a Deployment: its ReplicaSets are shown to it as they are, and it has the next one made, gives each
-// its size, and ends those that nobody goes back to. It never touches the world.
-import { assign, cancel, enqueueActions, raise, setup } from 'xstate';
-import type { KubeObject } from '../../../schemas/object.ts';
-import type { Deployment } from '../../../schemas/workload/deployment.ts';
+// The decisions of a Deployment: it creates the ReplicaSet of the newest template, scales each ReplicaSet, and deletes
+// those beyond the revision history limit.
+import { assign, enqueueActions, setup } from 'xstate';
 import { sameJson } from '../../kernel/merge.ts';
-import { conditionsAfter, NO_SUMS, overdueAt } from './conditions.ts';
-import type { DeploymentEvent, DeploymentSeen } from './events.ts';
-import { type DeploymentContext, isNews, type Order, planOf } from './plan.ts';
+import {
+  effect,
+  kernelEffects,
+  machineTypes,
+  transitionsBetween,
+} from '../../kernel/registry/machine-types.ts';
+import { REPEAT_MS } from '../batches.ts';
+import { rolloutComplete } from '../rollout.ts';
+import { conditionsAfter, NO_SUMS, OVERDUE, overdueAt } from './conditions.ts';
+import type { DeploymentEvent } from './events.ts';
+import { type DeploymentContext, isNews, planOf } from './plan.ts';
 
-type Seen = DeploymentSeen & { readonly at: number };
-type Making = DeploymentContext['making'];
+const STATES = ['scaling', 'progressing', 'available', 'paused', 'stalled'] as const;
+type DeploymentState = (typeof STATES)[number];
+const leave = transitionsBetween(STATES);
+
+export function stateFor(context: DeploymentContext): DeploymentState {
+  const { object, making, orders, ending, sums, conditions, generation } = context;
+  if (making || Object.keys(orders).length + Object.keys(ending).length > 0) return 'scaling';
+  const { replicas = 1, paused } = object.spec!;
+  if (paused) return 'paused';
+  if (conditions.some(({ reason }) => reason === OVERDUE)) return 'stalled';
+  const isComplete = [sums.replicas, sums.updated, sums.available].every((count) => count === replicas);
+  return isComplete && generation === object.metadata.generation ? 'available' : 'progressing';
+}
 
 export const deploymentMachine = setup({
-  types: { context: {} as DeploymentContext, events: {} as DeploymentEvent, tags: {} as 'settled' },
+  types: machineTypes<DeploymentContext, DeploymentEvent>(),
   actions: {
-    make: (() => {}) as (arg: unknown, params: { making: Making }) => void,
-    order: (() => {}) as (arg: unknown, params: { orders: Readonly<Record<string, Order>> }) => void,
-    end: (() => {}) as (arg: unknown, params: { sets: Readonly<Record<string, string>> }) => void,
-    see: assign(({ context, event }) => replaced(planOf(context, event as Seen, event.at).context)),
-    /** What was asked for before is not asked for again with each change. */
-    seeAndAsk: enqueueActions(({ context, event, enqueue }) => {
-      const { context: after, orders } = planOf(context, event as Seen, event.at);
-      enqueue.assign(replaced(after));
-      const { making, ending } = after;
-      if (making && !sameJson(making, context.making)) enqueue({ type: 'make', params: { making } } as never);
-      if (Object.keys(orders).length > 0) enqueue({ type: 'order', params: { orders } } as never);
-      const sets = Object.entries(ending).filter(([name, uid]) => context.ending[name] !== uid);
-      if (sets.length > 0) enqueue({ type: 'end', params: { sets: Object.fromEntries(sets) } } as never);
+    ...kernelEffects,
+    createSet: effect<Pick<DeploymentContext, 'making'>>(),
+    scaleSets: effect<Pick<DeploymentContext, 'orders'>>(),
+    deleteSets: effect<{ sets: DeploymentContext['ending'] }>(),
+    setProgressDeadline: enqueueActions(({ context, event: { at }, enqueue }) => {
+      const type = 'deployment.overdue';
+      const dueAt = overdueAt(context.conditions, context.object.spec!);
+      enqueue.cancel(type);
+      if (dueAt !== undefined) enqueue.raise({ type, at }, { id: type, delay: Math.max(0, dueAt - at) });
     }),
-    /** Without progress until then it is said to have failed. */
-    watchProgress: enqueueActions(({ context, event, enqueue }) => {
-      const dueAt = overdueAt(context.conditions, (context.object as Deployment).spec!);
-      enqueue(cancel('deployment.overdue') as never);
-      if (dueAt === undefined) return;
-      const delay = Math.max(0, dueAt - event.at);
-      enqueue(raise({ type: 'deployment.overdue' } as never, { id: 'deployment.overdue', delay }) as never);
-    }),
-    judge: assign(({ context, event }) => {
-      const { object, conditions, sums, newest } = context;
+    checkProgress: assign(({ context: { object, conditions, sums, newest }, event }) => {
       const failure = conditions.find(({ type }) => type === 'ReplicaFailure')?.message;
       const course = { set: newest, isMade: false, was: sums, is: sums, failure, at: event.at };
-      return { conditions: conditionsAfter(conditions, { spec: (object as Deployment).spec!, ...course }) };
+      return { conditions: conditionsAfter(conditions, { spec: object.spec!, ...course }) };
     }),
-    collide: assign(({ context }) => ({ collisions: context.collisions + 1, making: undefined })),
   },
-  guards: {
-    isNews: ({ context, event }) => isNews(context, event as Seen, event.at),
-    isOfNow: ({ context, event }) =>
-      `${context.object.metadata.name}-${context.making?.hash}` === (event as { name?: string }).name,
-    hasWork: ({ context }) => hasWork(context),
-    isDone: ({ context }) => !hasWork(context),
-  },
+  guards: { is: ({ context }, state: DeploymentState) => stateFor(context) === state },
 }).createMachine({
   id: 'deployment',
-  context: {
-    object: {} as KubeObject,
+  context: ({ input }) => ({
+    ...input,
     number: 0,
     orders: {},
     ending: {},
@@ -63,42 +60,65 @@ export const deploymentMachine = setup({
     conditions: [],
     seenAt: 0,
     generation: 0,
+  }),
+  initial: 'progressing',
+  on: {
+    'deployment.seen': {
+      guard: ({ context, event }) => isNews(context, event, event.at),
+      actions: enqueueActions(({ context, event, enqueue }) => {
+        const { context: after, orders } = planOf(context, event, event.at);
+        enqueue.assign({ making: undefined, newest: undefined, ...after });
+        enqueue('setProgressDeadline');
+        // Entering `scaling` requests all outstanding work. Within it, only the new work is requested.
+        if (stateFor(context) !== 'scaling') return;
+        const { making, ending } = after;
+        if (making && !sameJson(making, context.making)) enqueue({ type: 'createSet', params: { making } });
+        if (Object.keys(orders).length > 0) enqueue({ type: 'scaleSets', params: { orders } });
+        const sets = Object.entries(ending).filter(([name, uid]) => context.ending[name] !== uid);
+        if (sets.length > 0) enqueue({ type: 'deleteSets', params: { sets: Object.fromEntries(sets) } });
+      }),
+    },
+    'deployment.overdue': { actions: ['checkProgress', 'setProgressDeadline'] },
+    'dependents.outdated': { actions: { type: 'writeObjects', params: ({ event }) => event } },
+    'object.deleted': '.gone',
   },
-  initial: 'resting',
-  on: { 'deployment.overdue': { actions: ['judge', 'watchProgress'] } },
   states: {
-    resting: {
-      tags: 'settled',
-      always: { guard: 'hasWork', target: 'working' },
+    scaling: {
+      entry: [
+        { type: 'createSet', params: ({ context }) => ({ making: context.making }) },
+        { type: 'scaleSets', params: ({ context }) => ({ orders: context.orders }) },
+        { type: 'deleteSets', params: ({ context }) => ({ sets: context.ending }) },
+      ],
+      always: leave('scaling'),
+      after: { [REPEAT_MS]: { target: 'scaling', reenter: true } },
       on: {
-        'deployment.seen': { guard: 'isNews', actions: ['see', 'watchProgress'] },
-        'object.deleted': 'gone',
+        'deployment.collided': {
+          guard: ({ context, event }) =>
+            `${context.object.metadata.name}-${context.making?.hash}` === event.name,
+          actions: assign(({ context }) => ({ collisions: context.collisions + 1, making: undefined })),
+        },
       },
     },
-    // Asked for again only when nothing has come of it for longer than an answer may take.
-    working: {
-      entry: [
-        { type: 'make', params: ({ context }) => ({ making: context.making }) },
-        { type: 'order', params: ({ context }) => ({ orders: context.orders }) },
-        { type: 'end', params: ({ context }) => ({ sets: context.ending }) },
-      ],
-      always: { guard: 'isDone', target: 'resting' },
-      after: { 20000: { target: 'working', reenter: true } },
-      on: {
-        'deployment.seen': { guard: 'isNews', actions: ['seeAndAsk', 'watchProgress'] },
-        'deployment.collided': { guard: 'isOfNow', actions: 'collide' },
-        'object.deleted': 'gone',
-      },
+    progressing: { tags: 'settled', always: leave('progressing') },
+    available: {
+      tags: 'settled',
+      entry: enqueueActions(({ context, enqueue }) => {
+        const announcement = rolloutComplete(context);
+        if (announcement) enqueue(announcement);
+        enqueue.assign({ completedGeneration: context.generation });
+      }),
+      always: leave('available'),
+    },
+    paused: {
+      tags: 'settled',
+      entry: { type: 'announce', params: { fact: 'paused' } },
+      always: leave('paused'),
+    },
+    stalled: {
+      tags: 'settled',
+      entry: { type: 'announce', params: { fact: 'stalled' } },
+      always: leave('stalled'),
     },
     gone: { type: 'final' },
   },
 });
-
-function hasWork({ making, orders, ending }: DeploymentContext): boolean {
-  return making !== undefined || Object.keys(orders).length + Object.keys(ending).length > 0;
-}
-
-/** What a plan leaves out is to be no more. */
-function replaced(context: DeploymentContext): Partial<DeploymentContext> {
-  return { making: undefined, newest: undefined, ...context };
-}

@@ -4,10 +4,11 @@
 // Each set is given its size by a numbered order, stored here before it is sent. Until a set shows that it has obeyed
 // the last one, it may have as many pods as the largest of its orders allows, and keeps as few as the smallest does:
 // sizes.ts reckons with the worse of the two.
-import type { KubeObject } from '../../../schemas/object.ts';
+
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
 import { REVISION } from '../../../schemas/workload/notes.ts';
 import { sameJson } from '../../kernel/merge.ts';
+import type { RolloutContext } from '../rollout.ts';
 import { type Condition, conditionsAfter, type Sums } from './conditions.ts';
 import type { DeploymentSeen, SetSeen } from './events.ts';
 import { boundsOf, type Sized, sizesOf } from './sizes.ts';
@@ -29,8 +30,8 @@ export interface Order {
   readonly allowed: number;
 }
 
-export interface DeploymentContext {
-  readonly object: KubeObject;
+export interface DeploymentContext extends RolloutContext {
+  readonly object: Deployment;
   /** Of the newest order. */
   readonly number: number;
   /** Orders that no set has shown to have obeyed yet, by its name. */

@@ -1,21 +1,35 @@
 // The actor of a Job: its machine, events, effects and status tied together for the kernel.
 
-import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
-import { validateUpdate } from '../../../schemas/validate.ts';
+import { podKind } from '../../../schemas/pod/kind.ts';
 import { jobKind } from '../../../schemas/workload/job.ts';
-import { defineActor } from '../../kernel/definition.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { renameStates } from '../../kernel/registry/rename-states.ts';
 import { limitReplicas } from '../limits.ts';
 import { jobEffects } from './effects.ts';
 import { JobTold } from './events.ts';
-import { jobMachine } from './machine.ts';
+import { jobMachine, stateFor } from './machine.ts';
+import { observePods, podSummary } from './observe.ts';
 import { jobStatus } from './status.ts';
 
-export const Job = defineActor({
-  kind: jobKind,
+export const Job = defineKind({
+  schema: jobKind,
   machine: jobMachine,
-  decodeEvent: (value) => decodeOrThrow(JobTold, value, 'an event for a Job'),
+  events: JobTold,
+  owns: [{ kind: podKind, summary: podSummary }],
+  observe: observePods,
+  upgrades: [
+    renameStates({
+      up: { working: 'scaling', resting: stateFor },
+      down: {
+        scaling: 'working',
+        running: 'resting',
+        suspended: 'resting',
+        complete: 'resting',
+        failed: 'resting',
+      },
+    }),
+  ],
   effects: jobEffects,
   status: jobStatus,
   checkLimits: limitReplicas(jobKind, 'spec.parallelism'),
-  checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
 });

@@ -9,7 +9,7 @@ import { JOB_TRACKING, withoutTracking } from '../../../schemas/workload/notes.t
 import type { EffectScope, PerformEffect } from '../../kernel/definition.ts';
 import { decodeRecord } from '../../kernel/record.ts';
 import { inBatches } from '../batches.ts';
-import { end, makePods, note, podId, UNKNOWN } from '../pods.ts';
+import { end, makePods, podId, UNKNOWN } from '../pods.ts';
 import type { Drawn } from './count.ts';
 import { podFrom } from './pod.ts';
 
@@ -54,4 +54,4 @@ const expire: PerformEffect = async (_params, { ask, self, uid }) => {
   return undefined;
 };
 
-export const jobEffects = { make, end, release, expire, note };
+export const jobEffects = { createPods: make, deletePods: end, releasePods: release, expire };

@@ -46,17 +46,6 @@ export type JobUnmade = t.TypeOf<typeof JobUnmade>;
 
 export const JobTold = t.union([JobSeen, JobUnmade]);
 
-/** Every event also carries `at`, epoch milliseconds, given by the kernel. */
-export type JobEvent = { readonly at: number } & (
-  | t.TypeOf<typeof JobTold>
-  | {
-      readonly type:
-        | 'object.created'
-        | 'object.changed'
-        | 'object.deleted'
-        | 'effect.failed'
-        | 'job.again'
-        | 'job.overdue'
-        | 'job.expired';
-    }
-);
+export const JOB_TIMERS = ['job.again', 'job.overdue', 'job.expired'] as const;
+
+export type JobEvent = t.TypeOf<typeof JobTold> | { readonly type: (typeof JOB_TIMERS)[number] };

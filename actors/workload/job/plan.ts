@@ -9,7 +9,6 @@
 //
 // A name that the view does not show is asked for again. The pod's own actor knows what has become of it: it is made
 // once, and one that is gone is not made anew.
-import type { KubeObject } from '../../../schemas/object.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
 import { backOff } from '../../kernel/limits.ts';
@@ -21,7 +20,7 @@ import { freeIndexes } from './indexes.ts';
 import { podNameOf } from './pod.ts';
 
 export interface JobContext extends Counts {
-  readonly object: KubeObject;
+  readonly object: Job;
   /** How many names were drawn so far. */
   readonly drawn: number;
   /** Names of pods that were asked for and that no view has shown yet. */

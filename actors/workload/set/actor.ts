@@ -3,7 +3,6 @@ import { podKind } from '../../../schemas/pod/kind.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
-import { changeOwnership } from '../adoption.ts';
 import { limitReplicas } from '../limits.ts';
 import { end, makePods, podOf } from '../pods.ts';
 import { scale } from '../scale.ts';
@@ -26,7 +25,6 @@ export const ReplicaSet = defineKind({
       return failed && { type: 'replicaset.unmade', ...failed };
     },
     deletePods: end,
-    changeOwnership,
   },
   status: setStatus,
   verbs: { scale },

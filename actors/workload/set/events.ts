@@ -2,7 +2,6 @@
 
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
-import type { OwnershipChanged } from '../adoption.ts';
 
 const Member = t.type(
   {
@@ -63,4 +62,4 @@ export type SetOrdered = t.TypeOf<typeof SetOrdered>;
 
 export const SetTold = t.union([SetCounted, SetUnmade, SetOrdered]);
 
-export type SetEvent = t.TypeOf<typeof SetTold> | OwnershipChanged | { readonly type: 'replicaset.again' };
+export type SetEvent = t.TypeOf<typeof SetTold> | { readonly type: 'replicaset.again' };

@@ -1,9 +1,15 @@
 // The decisions of a ReplicaSet: it creates the pods that are missing and deletes those that are too many.
+
 import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../kernel/limits.ts';
-import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
-import type { OwnershipChanged } from '../adoption.ts';
+import {
+  effect,
+  kernelEffects,
+  machineTypes,
+  transitionsBetween,
+} from '../../kernel/registry/machine-types.ts';
 import { REPEAT_MS } from '../batches.ts';
+import { failedCreate } from '../pods.ts';
 import type { SetEvent } from './events.ts';
 import { isOrder, obeyed } from './orders.ts';
 import { FIRST_RETRY_MS, isNews, MOST_RETRY_MS, NOT_COUNTED, planOf, type SetContext } from './plan.ts';
@@ -19,12 +25,7 @@ export function stateFor({ object, making, ending, failure, tally }: SetContext)
     : 'progressing';
 }
 
-/** Transitions from one state to whichever other state the context calls for. */
-const leave = (state: SetState) =>
-  STATES.filter((target) => target !== state).map((target) => ({
-    target,
-    guard: { type: 'is' as const, params: target },
-  }));
+const leave = transitionsBetween(STATES);
 
 export const replicaSetMachine = setup({
   types: machineTypes<SetContext, SetEvent>(),
@@ -32,7 +33,6 @@ export const replicaSetMachine = setup({
     ...kernelEffects,
     createPods: effect<{ names: readonly string[] }>(),
     deletePods: effect<{ pods: Readonly<Record<string, string>> }>(),
-    changeOwnership: effect<OwnershipChanged>(),
   },
   guards: { is: ({ context }, state: SetState) => stateFor(context) === state },
 }).createMachine({
@@ -56,7 +56,7 @@ export const replicaSetMachine = setup({
       actions: assign(({ context, event }) => obeyed(context, event)),
     },
     'replicaset.again': { actions: assign({ isHeldBack: undefined }) },
-    'ownership.changed': { actions: { type: 'changeOwnership', params: ({ event }) => event } },
+    'dependents.outdated': { actions: { type: 'writeObjects', params: ({ event }) => event } },
     'object.deleted': '.gone',
   },
   states: {
@@ -81,8 +81,7 @@ export const replicaSetMachine = setup({
             });
             const delay = backOff(attempts, FIRST_RETRY_MS, MOST_RETRY_MS);
             enqueue.raise({ type: 'replicaset.again', at }, { id: 'replicaset.again', delay });
-            const text = `Error creating: ${message}`;
-            enqueue({ type: 'note', params: { type: 'Warning', reason: 'FailedCreate', message: text } });
+            enqueue({ type: 'note', params: failedCreate(message) });
           }),
         },
       },

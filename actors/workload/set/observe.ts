@@ -1,14 +1,16 @@
 // Counts the pods of a ReplicaSet for its machine.
+
 import { controllerOf } from '../../../schemas/owner.ts';
 import { type Pod, podKind } from '../../../schemas/pod/kind.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { controlledEntries } from '../../kernel/dispatch/relations.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
+import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
 import { backOff } from '../../kernel/limits.ts';
 import type { Seen } from '../../kernel/view.ts';
 import { Adoption } from '../adoption.ts';
-import type { SetCounted, SetEvent } from './events.ts';
+import type { SetCounted } from './events.ts';
 import { FIRST_RETRY_MS, MOST_RETRY_MS, type SetContext } from './plan.ts';
 import { type KnownPod, ranked } from './ranking.ts';
 
@@ -19,8 +21,7 @@ const FAILED_OF_LATE_MS = 3_600_000;
 export const podSummary = summarize(knownPod);
 export const adoption = new Adoption(podKind, podSummary);
 
-export function observePods(scope: ObserveScope<SetContext>): SetEvent | undefined {
-  if (scope.context.object.metadata.deletionTimestamp !== undefined) return undefined;
+export function observePods(scope: ObserveScope<SetContext>): SetCounted | DependentsOutdated | undefined {
   const owned = scope.owned(podKind);
   return adoption.observe(scope, owned) ?? count(scope, owned.map(podSummary));
 }

@@ -8,7 +8,7 @@ import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/definition.ts';
 import { decodeRecord } from '../../kernel/record.ts';
-import { end, makePods, note } from '../pods.ts';
+import { end, makePods } from '../pods.ts';
 import type { Asked } from './plan.ts';
 import { claimsFor, podNamed } from './pod.ts';
 
@@ -46,4 +46,4 @@ async function makeClaim(claim: VolumeClaim, scope: EffectScope): Promise<void> 
 
 const isPod = ({ kind }: { readonly kind: string }) => kind === 'Pod';
 
-export const statefulEffects = { make, end, note };
+export const statefulEffects = { createPods: make, deletePods: end };

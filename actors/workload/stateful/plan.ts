@@ -7,11 +7,13 @@
 // In order, each pod waits for those before it, and the last goes first. Kubernetes then also waits for a pod of a
 // broken template to become ready, which it never does, until somebody deletes it (kubernetes#67250). Here the next one
 // to be replaced need not be ready.
+
 import { shareOf } from '../../../schemas/share.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import type { StatefulSet, StatefulSetSpec } from '../../../schemas/workload/stateful-set.ts';
 import type { PodSeen, PodsSeen } from '../upkeep/events.ts';
 import { templateHash } from '../upkeep/hash.ts';
+import type { Strategy } from '../upkeep/machine.ts';
 import { AT_ONCE, Look, NOTHING_YET, type Plan, type UpkeepContext } from '../upkeep/plan.ts';
 import { ordinalOf } from './pod.ts';
 
@@ -46,6 +48,17 @@ interface Place {
   readonly index: number;
   readonly pod: PodSeen | undefined;
 }
+
+export const strategy: Strategy<StatefulContext> = {
+  id: 'statefulset',
+  initial: FIRST_CONTEXT,
+  plan: planOf,
+  isComplete({ object, tally }) {
+    const { replicas = 1, updateStrategy: update } = (object as StatefulSet).spec!;
+    const toUpdate = update?.type === 'OnDelete' ? 0 : replicas - (update?.rollingUpdate?.partition ?? 0);
+    return tally.replicas === replicas && tally.available === replicas && tally.updated >= toUpdate;
+  },
+};
 
 export function planOf(before: StatefulContext, seen: PodsSeen, at: number): Plan<StatefulContext> {
   const set = before.object as StatefulSet;

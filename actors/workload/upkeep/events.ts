@@ -46,8 +46,4 @@ export type PodsUnmade = t.TypeOf<typeof PodsUnmade>;
 
 export const UpkeepTold = t.union([PodsSeen, PodsUnmade]);
 
-/** Every event also carries `at`, epoch milliseconds, given by the kernel. */
-export type UpkeepEvent = { readonly at: number } & (
-  | t.TypeOf<typeof UpkeepTold>
-  | { readonly type: 'object.changed' | 'object.deleted' | 'effect.failed' }
-);
+export type UpkeepEvent = t.TypeOf<typeof UpkeepTold>;

@@ -1,88 +1,112 @@
-// The decisions of a DaemonSet or StatefulSet: its pods are shown to it as they are, and what its plan makes of them it
-// asks for: pods to be made and pods to end. It never touches the world.
-import { assign, enqueueActions, setup } from 'xstate';
-import type { KubeObject } from '../../../schemas/object.ts';
-import type { Occurrence } from '../../kernel/definition.ts';
-import type { PodsSeen, PodsUnmade, UpkeepEvent } from './events.ts';
-import { isNews, type PlanOf, type UpkeepContext } from './plan.ts';
+// The decisions of a DaemonSet or StatefulSet: it creates and deletes the pods that its plan calls for.
+import { enqueueActions, setup } from 'xstate';
+import {
+  effect,
+  kernelEffects,
+  machineTypes,
+  transitionsBetween,
+} from '../../kernel/registry/machine-types.ts';
+import { renameStates } from '../../kernel/registry/rename-states.ts';
+import type { RecordUpgrade } from '../../kernel/versions.ts';
+import { REPEAT_MS } from '../batches.ts';
+import { addedTo, failedCreate } from '../pods.ts';
+import { rolloutComplete } from '../rollout.ts';
+import type { PodsSeen, UpkeepEvent } from './events.ts';
+import { isNews, type Plan, type UpkeepContext } from './plan.ts';
 
-type Named = Readonly<Record<string, unknown>>;
+/** What differs between the two kinds. */
+export interface Strategy<C extends UpkeepContext = any> {
+  readonly id: string;
+  readonly initial: Omit<UpkeepContext, 'object'>;
+  plan(before: C, seen: PodsSeen, at: number): Plan<C>;
+  /** True when every desired pod is updated and available. */
+  isComplete(context: C): boolean;
+}
 
-/** `first`: what the context begins with, but for its object. */
-export function upkeepMachine<C extends UpkeepContext>(
-  id: string,
-  first: Omit<C, 'object'>,
-  planOf: PlanOf<C>,
-) {
-  const next = (context: UpkeepContext, event: UpkeepEvent): C =>
-    planOf(context as C, event as PodsSeen, event.at).context;
-  return setup({
-    types: { context: {} as UpkeepContext, events: {} as UpkeepEvent, tags: {} as 'settled' },
-    actions: {
-      make: (() => {}) as (arg: unknown, params: { pods: Named }) => void,
-      end: (() => {}) as (arg: unknown, params: { pods: Named }) => void,
-      note: (() => {}) as (arg: unknown, params: Occurrence) => void,
-      /** What was asked for before is not asked for again with each change. */
-      askForMore: enqueueActions(({ context, event, enqueue }) => {
-        const { making, ending } = next(context, event);
-        enqueue({ type: 'make', params: { pods: more(making, context.making) } } as never);
-        enqueue({ type: 'end', params: { pods: more(ending, context.ending) } } as never);
-      }),
-      see: assign(({ context, event }) => ({ refusal: undefined, ...next(context, event) })),
-      forget: assign(({ context, event }) => {
-        const { names } = event as PodsUnmade;
-        const others = Object.entries(context.making).filter(([name]) => !names.includes(name));
-        return { making: Object.fromEntries(others) };
-      }),
-      holdBack: enqueueActions(({ context, event, enqueue }) => {
-        const { message = '' } = event as PodsUnmade;
-        enqueue.assign({ refusal: { times: (context.refusal?.times ?? 0) + 1, at: event.at } });
-        const text = `Error creating: ${message}`;
-        enqueue({
-          type: 'note',
-          params: { type: 'Warning', reason: 'FailedCreate', message: text },
-        } as never);
-      }),
-    },
-    guards: {
-      isNews: ({ context, event }) => isNews(context, event as PodsSeen, next(context, event)),
-      isFault: ({ event }) => (event as PodsUnmade).message !== undefined,
-      hasWork: ({ context }) => hasWork(context),
-      isDone: ({ context }) => !hasWork(context),
-    },
-  }).createMachine({
-    id,
-    context: { object: {} as KubeObject, ...first } as UpkeepContext,
-    initial: 'resting',
-    on: { 'object.deleted': '.gone' },
-    states: {
-      resting: {
-        tags: 'settled',
-        always: { guard: 'hasWork', target: 'working' },
-        on: { 'pods.seen': { guard: 'isNews', actions: 'see' } },
-      },
-      // Asked for again only when nothing has come of it for longer than an answer may take.
-      working: {
-        entry: [
-          { type: 'make', params: ({ context }) => ({ pods: context.making as Named }) },
-          { type: 'end', params: ({ context }) => ({ pods: context.ending }) },
-        ],
-        always: { guard: 'isDone', target: 'resting' },
-        after: { 20000: { target: 'working', reenter: true } },
-        on: {
-          'pods.seen': { guard: 'isNews', actions: ['askForMore', 'see'] },
-          'pods.unmade': [{ guard: 'isFault', actions: ['forget', 'holdBack'] }, { actions: 'forget' }],
-        },
-      },
-      gone: { type: 'final' },
-    },
+const STATES = ['scaling', 'progressing', 'available', 'failing'] as const;
+type UpkeepState = (typeof STATES)[number];
+const leave = transitionsBetween(STATES);
+
+function stateFor(context: UpkeepContext, strategy: Strategy): UpkeepState {
+  const { object, making, ending, refusal, generation } = context;
+  if (Object.keys(making).length + Object.keys(ending).length > 0) return 'scaling';
+  if (generation === object.metadata.generation && strategy.isComplete(context)) return 'available';
+  return refusal ? 'failing' : 'progressing';
+}
+
+export function upkeepUpgrade(strategy: Strategy): RecordUpgrade {
+  return renameStates<UpkeepContext>({
+    up: { working: 'scaling', resting: (context) => stateFor(context, strategy) },
+    down: { scaling: 'working', progressing: 'resting', available: 'resting', failing: 'resting' },
+    added: ['completedGeneration'],
   });
 }
 
-function hasWork({ making, ending }: UpkeepContext): boolean {
-  return Object.keys(making).length + Object.keys(ending).length > 0;
+function setupFor(strategy: Strategy) {
+  return setup({
+    types: machineTypes<UpkeepContext, UpkeepEvent>(),
+    actions: {
+      ...kernelEffects,
+      createPods: effect<{ pods: UpkeepContext['making'] }>(),
+      deletePods: effect<{ pods: UpkeepContext['ending'] }>(),
+    },
+    guards: { is: ({ context }, state: UpkeepState) => stateFor(context, strategy) === state },
+  });
 }
 
-function more(now: Named, before: Named): Named {
-  return Object.fromEntries(Object.entries(now).filter(([name, asked]) => before[name] !== asked));
+export function upkeepMachine(strategy: Strategy) {
+  return setupFor(strategy).createMachine({
+    id: strategy.id,
+    context: ({ input }) => ({ ...input, ...strategy.initial }),
+    initial: 'progressing',
+    on: {
+      'pods.seen': {
+        guard: ({ context, event }) =>
+          isNews(context, event, strategy.plan(context, event, event.at).context),
+        actions: enqueueActions(({ context, event, enqueue }) => {
+          const after: UpkeepContext = strategy.plan(context, event, event.at).context;
+          enqueue.assign({ refusal: undefined, ...after });
+          // Entering `scaling` requests all outstanding work. Within it, only the new work is requested.
+          if (stateFor(context, strategy) !== 'scaling') return;
+          enqueue({ type: 'createPods', params: { pods: addedTo(context.making, after.making) } });
+          enqueue({ type: 'deletePods', params: { pods: addedTo(context.ending, after.ending) } });
+        }),
+      },
+      'dependents.outdated': { actions: { type: 'writeObjects', params: ({ event }) => event } },
+      'object.deleted': '.gone',
+    },
+    states: {
+      scaling: {
+        entry: [
+          { type: 'createPods', params: ({ context }) => ({ pods: context.making }) },
+          { type: 'deletePods', params: ({ context }) => ({ pods: context.ending }) },
+        ],
+        always: leave('scaling'),
+        after: { [REPEAT_MS]: { target: 'scaling', reenter: true } },
+        on: {
+          'pods.unmade': {
+            actions: enqueueActions(({ context, event: { names, message, at }, enqueue }) => {
+              const others = Object.entries(context.making).filter(([name]) => !names.includes(name));
+              enqueue.assign({ making: Object.fromEntries(others) });
+              if (message === undefined) return;
+              enqueue.assign({ refusal: { times: (context.refusal?.times ?? 0) + 1, at } });
+              enqueue({ type: 'note', params: failedCreate(message) });
+            }),
+          },
+        },
+      },
+      progressing: { tags: 'settled', always: leave('progressing') },
+      available: {
+        tags: 'settled',
+        entry: enqueueActions(({ context, enqueue }) => {
+          const announcement = rolloutComplete(context);
+          if (announcement) enqueue(announcement);
+          enqueue.assign({ completedGeneration: context.generation });
+        }),
+        always: leave('available'),
+      },
+      failing: { tags: 'settled', always: leave('failing') },
+      gone: { type: 'final' },
+    },
+  });
 }

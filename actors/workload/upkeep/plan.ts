@@ -3,9 +3,11 @@
 // As with ReplicaSets, a pod is noted down here before it is asked for, and counts as one that is there until a view
 // shows what has become of it; and one that was told to end counts as lost from then on. A plan also says when another
 // would follow from the same pods, since some were ready or have waited for long enough by then.
+
 import type { KubeObject } from '../../../schemas/object.ts';
 import { backOff } from '../../kernel/limits.ts';
 import { sameJson } from '../../kernel/merge.ts';
+import type { RolloutContext } from '../rollout.ts';
 import type { PodSeen, PodsSeen } from './events.ts';
 
 /** What went wrong so many times in a row, last at epoch milliseconds. */
@@ -14,7 +16,7 @@ interface Trouble {
   readonly at: number;
 }
 
-export interface UpkeepContext<Asked = unknown> {
+export interface UpkeepContext<Asked = unknown> extends RolloutContext {
   readonly object: KubeObject;
   /** How many pods were asked for so far. */
   readonly drawn: number;
@@ -36,8 +38,6 @@ export interface Plan<C extends UpkeepContext> {
   /** Epoch milliseconds from which on something else may follow from the same pods. */
   readonly dueAt?: number;
 }
-
-export type PlanOf<C extends UpkeepContext> = (before: C, seen: PodsSeen, at: number) => Plan<C>;
 
 export const NOTHING_YET = { drawn: 0, making: {}, ending: {}, failures: {}, seenAt: 0, generation: 0 };
 
@@ -162,6 +162,11 @@ export function isNews<C extends UpkeepContext>(context: C, seen: PodsSeen, next
   return !sameJson(shownBy(next), shownBy(context));
 }
 
-function shownBy({ object: _object, seenAt: _seenAt, ...context }: UpkeepContext): object {
+function shownBy({
+  object: _object,
+  seenAt: _seenAt,
+  completedGeneration: _completed,
+  ...context
+}: UpkeepContext): object {
   return context;
 }

@@ -1,12 +1,12 @@
 // Endpoints and EndpointSlices as they follow the pods that a Service selects.
-import type { RunningHost } from '../../../actors/host.ts';
+
+import { Endpoints as EndpointSet } from '../../../actors/service/endpoints/actor.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { EndpointSlice } from '../../../schemas/service/endpoint-slice.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
 let world: KernelWorld;
 let client: ReturnType<KernelWorld['client']>;
-let host: RunningHost;
 let agent: Awaited<ReturnType<KernelWorld['agent']>>;
 
 const until = <T>(promise: Promise<T>) => world.clock.until(promise);
@@ -56,7 +56,7 @@ const subsets = async (name: string): Promise<any> =>
 
 beforeEach(async () => {
   world = new KernelWorld();
-  host = await world.host('h1');
+  await world.host('h1');
   client = world.client();
   agent = await world.agent('n1', false);
 });
@@ -343,7 +343,7 @@ test('250 pods: slices of 100, and Endpoints with all of them', async () => {
 });
 
 test('of many Services of a pod none is looked at again because another one has been published', async () => {
-  const second = await world.host('h2');
+  await world.host('h2');
   await world.clock.advance(20_000);
   const names = Array.from({ length: 50 }, (_, index) => `web${index}`);
   for (const name of names) await until(client.create(service(name, {})));
@@ -357,11 +357,12 @@ test('of many Services of a pod none is looked at again because another one has 
       return { delayMs };
     },
   };
-  const asked = [host, second].map(({ kernel }) => jest.spyOn(kernel.view, 'get'));
+  const asked = jest.spyOn(EndpointSet, 'observe');
   await say(made, '10.0.0.1', false);
   await world.clock.advance(500);
   expect(await endpointsIn('web0')).toEqual(['10.0.0.1']);
-  const looks = asked.flatMap(({ mock }) => mock.calls).filter(([key]) => key.startsWith('services.'));
-  // By its host before and after it is published, and by the other one.
+  const looks = [...asked.mock.calls];
+  asked.mockRestore();
+  // For the pod, for the commit of the Endpoints, and for the slice.
   expect(looks.length).toBeLessThanOrEqual(3 * names.length);
 });

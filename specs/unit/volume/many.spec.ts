@@ -1,6 +1,6 @@
 // Many claims for as many volumes that are there: what a host does for it grows with their number, not with its square,
 // and it does other things between.
-import { Binder } from '../../../actors/volume/binder.ts';
+import { Matching } from '../../../actors/volume/claim/observe.ts';
 import { StorageTable } from '../../../actors/volume/table.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { claim, StorageWorld, volume } from '../../support/storage-world.ts';
@@ -21,17 +21,13 @@ beforeEach(async () => {
       yield one;
     }
   });
-  const binder = Binder.prototype as any;
-  const { look, nextOf } = binder;
-  jest.spyOn(binder, 'look').mockImplementation(function (this: Binder) {
-    const before = work.looks;
-    const isOpen = look.call(this);
-    work.inARow = Math.max(work.inARow, work.looks - before);
-    return isOpen;
-  });
-  jest.spyOn(binder, 'nextOf').mockImplementation(function (this: Binder, ...asked) {
+  const { next } = Matching.prototype;
+  let inARow = 0;
+  jest.spyOn(Matching.prototype, 'next').mockImplementation(function (this: Matching, key) {
+    if (inARow++ === 0) void Promise.resolve().then(() => (inARow = 0));
+    work.inARow = Math.max(work.inARow, inARow);
     work.looks += 1;
-    return nextOf.apply(this, asked);
+    return next.call(this, key);
   });
 });
 afterEach(() => jest.restoreAllMocks());

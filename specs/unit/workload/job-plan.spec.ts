@@ -10,9 +10,9 @@ import { job } from '../../support/workloads.ts';
 const AT = 1_000_000;
 const stepper = new Stepper<JobContext>(jobMachine);
 const context = (spec: object, more: Partial<JobContext> = {}): JobContext => {
-  const object = job({ parallelism: 2, completions: 3, ...spec });
+  const object: any = job({ parallelism: 2, completions: 3, ...spec });
   const metadata = { ...object.metadata, uid: 'job', generation: 1 };
-  return { ...stepper.start({}).context, object: { ...object, metadata }, ...more };
+  return { ...stepper.start({ object }).context, object: { ...object, metadata }, ...more };
 };
 const running: Omit<PodSeen, 'name' | 'uid'> = {
   state: 'running',
@@ -117,12 +117,31 @@ test('indexes are ranges, as Kubernetes writes them', () => {
 
 test('every state is reached, and left when the Job is deleted', () => {
   const at = { at: AT };
-  const resting = stepper.start({ object: context({}).object });
-  const working = stepper.step(resting, { ...seen(''), ...at });
-  const expiring = stepper.step(working, { type: 'job.expired', ...at });
-  const states = [resting, working, expiring];
+  const running = stepper.start({ object: context({}).object });
+  const scaling = stepper.step(running, { ...seen(''), ...at });
+  const after = (spec: object, ...events: object[]) =>
+    [...events, seen('')].reduce<any>(
+      (state, event) => stepper.step(state, { ...event, ...at } as any),
+      stepper.start({ object: context(spec).object }),
+    );
+  const expiring = stepper.step(scaling, { type: 'job.expired', ...at });
+  const states = [
+    scaling,
+    running,
+    after({ suspend: true }),
+    after({ completions: 0 }),
+    after({}, { type: 'job.overdue' }),
+    expiring,
+  ];
   const deleted = states.map((state) => stepper.step(state, { type: 'object.deleted', ...at }));
-  expect(states.map(({ value }) => value)).toEqual(['resting', 'working', 'expiring']);
-  expect(deleted.map(({ value, done }) => [value, done])).toEqual(Array(3).fill(['gone', true]));
-  expect(Object.keys(jobMachine.states)).toEqual(['resting', 'working', 'expiring', 'gone']);
+  expect(states.map(({ value }) => value)).toEqual([
+    'scaling',
+    'running',
+    'suspended',
+    'complete',
+    'failed',
+    'expiring',
+  ]);
+  expect(deleted.map(({ value, done }) => [value, done])).toEqual(Array(6).fill(['gone', true]));
+  expect(Object.keys(jobMachine.states)).toEqual([...states.map(({ value }) => value), 'gone']);
 });

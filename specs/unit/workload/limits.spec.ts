@@ -66,7 +66,8 @@ test.each([
       peak = Math.max(peak, count);
       return count === 1;
     });
-    expect(peak).toBeLessThan(2_000);
+    // One batch of 500 can complete during each message between the patch and the workload's next count.
+    expect(peak).toBeLessThan(10 * 500);
   },
   180_000,
 );

@@ -37,24 +37,27 @@ function walk(...events: object[]): Step<StatefulContext> {
 
 const asked = ({ effects }: Step) =>
   effects
-    .filter(({ type }) => type === 'make' || type === 'end')
+    .filter(({ type }) => type === 'createPods' || type === 'deletePods')
     .flatMap(({ type, params }) => Object.keys((params as any).pods).map((name) => `${type} ${name}`));
 
 test.each<[string, object[]]>([
-  ['resting', []],
-  ['working', [seen(1_000)]],
-  ['resting', [seen(1_000), seen(2_000, pod('web-0'), pod('web-1'))]],
+  ['progressing', []],
+  ['scaling', [seen(1_000)]],
+  ['available', [seen(1_000), seen(2_000, pod('web-0'), pod('web-1'))]],
 ])('%s is reached, and can be deleted', (value, events) => {
   expect(walk(...events).value).toBe(value);
   expect(walk(...events, { type: 'object.deleted', at: 9_000 })).toMatchObject({ value: 'gone', done: true });
 });
 
 test('what was asked for is asked for again only when nothing has come of it for long', () => {
-  expect(asked(walk(seen(1_000)))).toEqual(['make web-0', 'make web-1']);
+  expect(asked(walk(seen(1_000)))).toEqual(['createPods web-0', 'createPods web-1']);
   expect(asked(walk(seen(1_000), seen(2_000, pod('web-0'))))).toEqual([]);
   const [[again, afterMs]] = walk(seen(1_000)).arm as any;
   expect(afterMs).toBe(20_000);
-  expect(asked(walk(seen(1_000), { type: again, at: 21_000 }))).toEqual(['make web-0', 'make web-1']);
+  expect(asked(walk(seen(1_000), { type: again, at: 21_000 }))).toEqual([
+    'createPods web-0',
+    'createPods web-1',
+  ]);
 });
 
 test('after a refusal nothing is asked for, then one alone, later each time', () => {

@@ -1,0 +1,226 @@
+// Garbage collection, as a rule for the actors of every kind. An object whose owners are all gone deletes itself.
+// With `Orphan` or `Foreground` propagation a finalizer holds the owner: each dependent drops its reference or deletes
+// itself, and then the owner removes the finalizer.
+//
+// A lagging view skips overwritten revisions, so it can show a dependent long before an owner that changes often.
+// An owner therefore counts as gone only after the store has confirmed it.
+import type { AnyEventObject } from 'xstate';
+import { idOfKey, keyOf } from '../../messaging/identity.ts';
+import type { Kind } from '../../schemas/kind.ts';
+import type { ObjectMeta, OwnerReference } from '../../schemas/object.ts';
+import { JOB_TRACKING, withoutTracking } from '../../schemas/workload/notes.ts';
+import type { SharedRule } from '../kernel/dispatch/observation.ts';
+import { readModel } from '../kernel/dispatch/read-model.ts';
+import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
+import { patchMetadata } from '../kernel/dispatch/writes.ts';
+import { decodeRecord } from '../kernel/record.ts';
+import { PROPAGATION } from '../kernel/verbs.ts';
+import type { Seen } from '../kernel/view.ts';
+
+type Policy = keyof typeof PROPAGATION;
+
+/** Between lookups of an owner that the view lacks. */
+const LOOKUP_MS = 1_000;
+
+interface Owner {
+  readonly key: string;
+  /** Undefined when the view does not show it. */
+  uid: string | undefined;
+  /** Keys of the objects that refer to it, or to an earlier object of its name. */
+  readonly dependents: Set<string>;
+  /** By uid: true when the store confirmed that it is gone, false during a lookup. */
+  readonly lookups: Map<string, boolean>;
+}
+
+interface Edge {
+  readonly reference: OwnerReference;
+  /** Undefined when the owner's kind is unknown. Such an owner never counts as gone. */
+  readonly owner: Owner | undefined;
+}
+
+class GarbageCollector {
+  private readonly host: SourceHost;
+  private readonly notify: Notify;
+  private readonly stopping = new AbortController();
+  /** By group and kind. A removed kind stays, so that the dependents of its objects are still collected. */
+  private readonly kinds = new Map<string, Kind>();
+  private readonly owners = new Map<string, Owner>();
+  private readonly edges = new Map<string, readonly Edge[]>();
+  /** Terminating objects that wait for their dependents. */
+  private readonly waiting = new Map<string, Policy>();
+  private readonly unsubscribe: readonly (() => void)[];
+
+  constructor(host: SourceHost, notify: Notify) {
+    this.host = host;
+    this.notify = notify;
+    this.learnKinds();
+    for (const entry of host.view.everything()) this.read(entry);
+    this.unsubscribe = [
+      host.view.onChange(({ key, now }) => this.update(key, now?.record.object.metadata)),
+      host.registry.onChange(() => this.learnKinds()),
+    ];
+  }
+
+  stop(): void {
+    this.stopping.abort();
+    for (const unsubscribe of this.unsubscribe) unsubscribe();
+  }
+
+  verbFor(entry: Seen): AnyEventObject | undefined {
+    return this.asDependent(entry) ?? this.asOwner(entry);
+  }
+
+  private asDependent(entry: Seen): AnyEventObject | undefined {
+    const edges = this.edges.get(entry.key);
+    if (!edges) return undefined;
+    for (const edge of edges) {
+      const policy = edge.owner && !isMissing(edge) && this.waiting.get(edge.owner.key);
+      if (!policy || (policy === 'Foreground' && !needsDeletion(entry))) continue;
+      const others = edges.filter(({ reference }) => reference.uid !== edge.reference.uid);
+      if (policy === 'Foreground' && others.every(isMissing)) return deletion(entry, policy);
+      return patch(entry, { ownerReferences: others.map(({ reference }) => reference) });
+    }
+    const isGarbage =
+      edges.every(isMissing) && needsDeletion(entry) && edges.every((edge) => this.isConfirmed(edge));
+    return isGarbage ? deletion(entry) : undefined;
+  }
+
+  private asOwner(entry: Seen): AnyEventObject | undefined {
+    const policy = this.waiting.get(entry.key);
+    if (!policy) return undefined;
+    const { uid, finalizers = [] } = entry.record.object.metadata;
+    for (const key of this.owners.get(entry.key)?.dependents ?? []) {
+      // Two objects that own each other must not wait for each other.
+      const isMutual = this.waiting.has(key) && this.owners.get(key)?.dependents.has(entry.key);
+      const blocks = ({ reference }: Edge) =>
+        reference.uid === uid && (policy === 'Orphan' || (reference.blockOwnerDeletion && !isMutual));
+      if (this.edges.get(key)!.some(blocks)) return undefined;
+    }
+    const rest = finalizers.filter((name) => name !== PROPAGATION[policy]);
+    return patchMetadata(entry, { finalizers: rest });
+  }
+
+  /** Starts a lookup in the store unless the answer is known. */
+  private isConfirmed({ owner, reference: { uid } }: Edge): boolean {
+    if (!owner!.lookups.has(uid)) void this.lookUp(owner!, uid);
+    return owner!.lookups.get(uid) === true;
+  }
+
+  private async lookUp({ key, lookups, dependents }: Owner, uid: string): Promise<void> {
+    const { bucket, world } = this.host;
+    lookups.set(uid, false);
+    try {
+      const entry = await bucket.get(key);
+      lookups.set(
+        uid,
+        entry?.operation !== 'put' || decodeRecord(entry.value, key).object.metadata.uid !== uid,
+      );
+    } catch (error) {
+      world.trace.log('info', 'an owner could not be read', { owner: key, message: String(error) });
+    }
+    if (!lookups.get(uid)) {
+      await world.clock.sleep(LOOKUP_MS, this.stopping.signal);
+      lookups.delete(uid);
+    }
+    for (const dependent of dependents) this.notify(dependent);
+  }
+
+  private learnKinds(): void {
+    for (const { kind } of this.host.registry.all) this.kinds.set(groupKindOf(kind), kind);
+    for (const [key, edges] of [...this.edges]) {
+      const entry = edges.some(({ owner }) => !owner) && this.host.view.get(key);
+      if (!entry) continue;
+      this.read(entry);
+      this.notify(key);
+    }
+  }
+
+  private read(entry: Seen): void {
+    this.update(entry.key, entry.record.object.metadata);
+    entry.compact();
+  }
+
+  private update(key: string, metadata: ObjectMeta | undefined): void {
+    this.link(key, metadata?.ownerReferences ?? []);
+    const [before, policy] = [this.waiting.get(key), metadata && policyOf(metadata)];
+    if (policy) this.waiting.set(key, policy);
+    else this.waiting.delete(key);
+    const owner = this.owners.get(key);
+    if (!owner || (owner.uid === metadata?.uid && before === policy)) return;
+    owner.uid = metadata?.uid;
+    owner.lookups.clear();
+    for (const dependent of owner.dependents) this.notify(dependent);
+  }
+
+  private link(key: string, references: readonly OwnerReference[]): void {
+    const before = this.edges.get(key);
+    if (!before && references.length === 0) return;
+    for (const { owner } of before ?? []) owner?.dependents.delete(key);
+    const edges = references.map((reference) => ({ reference, owner: this.ownerOf(key, reference) }));
+    for (const { owner } of edges) owner?.dependents.add(key);
+    if (edges.length > 0) this.edges.set(key, edges);
+    else this.edges.delete(key);
+    for (const { owner } of before ?? []) {
+      if (owner?.dependents.size === 0) this.owners.delete(owner.key);
+      if (owner && this.waiting.has(owner.key)) this.notify(owner.key);
+    }
+  }
+
+  /** An owner is in its dependent's namespace, or is cluster-scoped. */
+  private ownerOf(dependent: string, reference: OwnerReference): Owner | undefined {
+    const kind = this.kinds.get(groupKindOf(reference));
+    const { namespace } = idOfKey(dependent);
+    if (!kind || (kind.namespaced && namespace === '')) return undefined;
+    const key = keyOf({
+      plural: kind.plural,
+      namespace: kind.namespaced ? namespace : '',
+      name: reference.name,
+    });
+    if (!this.owners.has(key)) {
+      const uid = this.host.view.get(key)?.record.object.metadata.uid;
+      this.owners.set(key, { key, uid, dependents: new Set(), lookups: new Map() });
+    }
+    return this.owners.get(key);
+  }
+}
+
+const collector = readModel((host, notify) => new GarbageCollector(host, notify));
+
+export const garbageCollection: SharedRule = {
+  source: collector.source,
+  verbFor: (entry, view) => collector.of(view).verbFor(entry),
+};
+
+function groupKindOf({ apiVersion, kind }: Pick<Kind, 'apiVersion' | 'kind'>): string {
+  return `${apiVersion.slice(0, apiVersion.indexOf('/') + 1)}${kind}`;
+}
+
+function isMissing({ owner, reference }: Edge): boolean {
+  return owner !== undefined && owner.uid !== reference.uid;
+}
+
+function policyOf({ deletionTimestamp, finalizers = [] }: ObjectMeta): Policy | undefined {
+  if (deletionTimestamp === undefined) return undefined;
+  return (Object.keys(PROPAGATION) as Policy[]).find((policy) => finalizers.includes(PROPAGATION[policy]));
+}
+
+/** A Job's finalizer holds each pod until it is counted. Without the Job it would hold the pod forever. */
+function isTracked({ record }: Seen): boolean {
+  return record.object.metadata.finalizers?.includes(JOB_TRACKING) === true;
+}
+
+function needsDeletion(entry: Seen): boolean {
+  return entry.record.object.metadata.deletionTimestamp === undefined || isTracked(entry);
+}
+
+function patch(entry: Seen, metadata: Partial<ObjectMeta>): AnyEventObject {
+  const untracked = isTracked(entry) && { finalizers: withoutTracking(entry.record.object.metadata) };
+  return patchMetadata(entry, { ...untracked, ...metadata });
+}
+
+/** At the observed revision only, since the object may have been adopted meanwhile. */
+function deletion(entry: Seen, propagationPolicy?: Policy): AnyEventObject {
+  if (isTracked(entry)) return patch(entry, {});
+  const preconditions = { resourceVersion: String(entry.revision) };
+  return { type: 'object.delete', body: { preconditions, propagationPolicy } };
+}

@@ -1,0 +1,82 @@
+// What a Service of type LoadBalancer depends on: the address pool, the allocated addresses and the nodes that can
+// announce one.
+import { idOfKey, keyOf } from '../../../messaging/identity.ts';
+import { configMapKind } from '../../../schemas/config-map.ts';
+import { nodeKind } from '../../../schemas/node.ts';
+import { type EndpointSlice, isStaying } from '../../../schemas/service/endpoint-slice.ts';
+import { serviceKind } from '../../../schemas/service/kind.ts';
+import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
+import { ViewIndex } from '../../kernel/dispatch/view-index.ts';
+import type { Watch } from '../../kernel/dispatch/watch.ts';
+import { sameJson } from '../../kernel/merge.ts';
+import type { View } from '../../kernel/view.ts';
+import { CLAIM_PLURALS, claimIn, claimKey, isSameService } from '../claim-key.ts';
+import { slicesOf } from '../endpoints/observe.ts';
+import type { ServiceEvent } from '../events.ts';
+import type { ServiceContext } from '../machine.ts';
+import { type Balanced, isBalanced } from './balanced.ts';
+import { POOL_KEY, poolIn } from './config.ts';
+import { mayAnnounce } from './nodes.ts';
+import { announcerFor, planAddress } from './plan.ts';
+
+/** An allocation that did not succeed is tried again after this time. */
+const RETRY_MS = 1_000;
+
+const balanced = new ViewIndex(serviceKind.plural, ({ record }) =>
+  isBalanced(record.object.spec) ? ['all'] : [],
+);
+const balancedIn = (view: View) => [...balanced.get(view, 'all').keys()];
+
+export const BALANCER_WATCHES: readonly Watch[] = [
+  { kind: configMapKind, references: ({ spec }) => (isBalanced(spec) ? [idOfKey(POOL_KEY)] : []) },
+  { kind: nodeKind, summary: mayAnnounce, actors: (_node, { view }) => balancedIn(view).map(idOfKey) },
+  {
+    source: ({ view }, notify) =>
+      view.onEach([CLAIM_PLURALS.balancer], ({ now }) => {
+        if (!now) for (const key of balancedIn(view)) notify(key);
+      }),
+  },
+];
+
+/** `network`: the range of cluster IPs, which the pool must not overlap. */
+export function observeBalancer(
+  scope: ObserveScope<ServiceContext>,
+  network: string,
+): ServiceEvent | undefined {
+  const { self, context, view } = scope;
+  if (!isBalanced(context.object.spec)) return undefined;
+  const { since: _since, ...current } = context.balanced ?? { since: 0 };
+  const isFree = (address: string) => {
+    const entry = view.get(claimKey('balancer', address));
+    return !entry || isSameService(claimIn(entry.record), { ...self, service: self.name, uid: '' });
+  };
+  const plan = planAddress(
+    context.object,
+    current.address,
+    poolIn(view.get(POOL_KEY)?.record.object, network),
+    isFree,
+  );
+  if ('claim' in plan) {
+    scope.requeueIn(RETRY_MS);
+    return {
+      type: 'service.addressesFree',
+      addresses: plan.claim,
+      node: announcerFor(keyOf(self), {}, nodesFor(scope)),
+    };
+  }
+  const kept = 'keep' in plan && {
+    address: plan.keep,
+    node: announcerFor(keyOf(self), current, nodesFor(scope)),
+  };
+  const wanted: Balanced = { ...kept, problem: plan.problem };
+  return sameJson(current, wanted) ? undefined : { type: 'service.balanced', balanced: wanted };
+}
+
+/** With `externalTrafficPolicy: Local`, only nodes that have a ready endpoint. */
+function nodesFor({ self, context, view }: ObserveScope<ServiceContext>): ReadonlySet<string> {
+  const able = [...view.all(nodeKind.plural)].filter(mayAnnounce).map(({ key }) => idOfKey(key).name);
+  if (context.object.spec?.externalTrafficPolicy !== 'Local') return new Set(able);
+  const endpoints = slicesOf(view, self).flatMap(({ record }) => (record.object as EndpointSlice).endpoints);
+  const local = new Set(endpoints.filter(isStaying).map(({ nodeName }) => nodeName));
+  return new Set(able.filter((node) => local.has(node)));
+}

@@ -1,0 +1,35 @@
+// The effects of a Service: it allocates and releases addresses and ports. Each is safe to repeat.
+import { bucketsOf } from '../../messaging/subjects.ts';
+import type { EffectScope } from '../kernel/definition.ts';
+import type { EffectsOf } from '../kernel/registry/define-kind.ts';
+import { type Holder, letGo, take } from './claim-key.ts';
+import type { serviceMachine } from './machine.ts';
+import { freeLeaked } from './sweep.ts';
+
+const bucketOf = ({ world, cluster }: EffectScope) => world.store.bucket(bucketsOf(cluster).objects);
+const holderOf = ({ self, uid }: EffectScope): Holder => ({
+  namespace: self.namespace,
+  service: self.name,
+  uid,
+});
+
+export const serviceEffects: EffectsOf<typeof serviceMachine> = {
+  async allocateAddress({ addresses, node }, scope) {
+    const bucket = await bucketOf(scope);
+    for (const address of addresses) {
+      const isTaken = await take(bucket, 'balancer', address, holderOf(scope));
+      if (isTaken) return { type: 'service.balanced', balanced: { address, node } };
+    }
+    return undefined;
+  },
+  async release({ surplus }, scope) {
+    const bucket = await bucketOf(scope);
+    await Promise.all(surplus.map((held) => letGo(bucket, held, holderOf(scope), scope.fence)));
+    return { type: 'service.released', released: surplus };
+  },
+  async freeLeaked({ leaked }, scope) {
+    const bucket = await bucketOf(scope);
+    for (const claim of leaked) await freeLeaked(bucket, claim);
+    return undefined;
+  },
+};

@@ -1,0 +1,110 @@
+// What an Endpoint set depends on: its Service, the selected pods, their nodes' zones and its EndpointSlices.
+import type { AnyEventObject } from 'xstate';
+import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
+import { nodeKind } from '../../../schemas/node.ts';
+import { podKind } from '../../../schemas/pod/kind.ts';
+import type { Selector } from '../../../schemas/selector.ts';
+import {
+  type EndpointSlice,
+  endpointSliceKind,
+  MANAGED_BY,
+  SERVICE_NAME,
+} from '../../../schemas/service/endpoint-slice.ts';
+import { type Service, serviceKind } from '../../../schemas/service/kind.ts';
+import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
+import { summarize, ViewIndex } from '../../kernel/dispatch/view-index.ts';
+import type { MappedWatch, ReferenceWatch, SelectorWatch, Watch } from '../../kernel/dispatch/watch.ts';
+import { deleteObject, outdated } from '../../kernel/dispatch/writes.ts';
+import { stateOf } from '../../kernel/record.ts';
+import type { Seen, View } from '../../kernel/view.ts';
+import { backendOf } from '../backend.ts';
+import { ENDPOINTS_MANAGED_BY, MIRRORED_BY, SLICES_BY } from '../desired.ts';
+import { type BackendsObserved, type EndpointsContext, podSelectorOf } from './plan.ts';
+
+const backendIn = summarize(({ record }) => backendOf(record.object));
+const zoneIn = summarize(({ record }) => record.object.metadata.labels?.['topology.kubernetes.io/zone']);
+const labelsIn = summarize(({ record }) => record.object.metadata.labels ?? {});
+
+/** The Service that a slice names, if it names one. */
+function servedBy(slice: Seen): Pick<ActorId, 'namespace' | 'name'>[] {
+  const name = labelsIn(slice)[SERVICE_NAME];
+  return name ? [{ namespace: idOfKey(slice.key).namespace, name }] : [];
+}
+
+const slicesByService = new ViewIndex(endpointSliceKind.plural, (slice) =>
+  servedBy(slice).map(({ namespace, name }) => `${namespace}/${name}`),
+);
+const slicesByNode = new ViewIndex(endpointSliceKind.plural, ({ record }) => [
+  ...new Set((record.object as EndpointSlice).endpoints.flatMap(({ nodeName }) => nodeName ?? [])),
+]);
+
+/** All slices of a Service, including those of other controllers. */
+export function slicesOf(view: View, { namespace, name }: ActorId): Seen[] {
+  return [...slicesByService.get(view, `${namespace}/${name}`).values()];
+}
+
+export function isManaged(slice: Seen): boolean {
+  return [SLICES_BY, MIRRORED_BY].includes(labelsIn(slice)[MANAGED_BY] ?? '');
+}
+
+function selectorFor(labels: EndpointsContext['selector'] = {}): Selector | undefined {
+  const requirements = Object.entries(labels).map(([key, value]) => ({
+    key,
+    operator: '=' as const,
+    values: [value],
+  }));
+  return requirements.length > 0 ? { requirements } : undefined;
+}
+
+/** By label: the owner reference of a slice names the Service, as in Kubernetes. */
+export const sliceWatch: MappedWatch = {
+  kind: endpointSliceKind,
+  actors: (_slice, { entry }) => servedBy(entry),
+};
+const serviceWatch: ReferenceWatch = { kind: serviceKind, references: ({ metadata }) => [metadata.name] };
+const podWatch: SelectorWatch = {
+  kind: podKind,
+  selector: (_endpoints, { record }) => selectorFor(stateOf(record).context.selector),
+  filter: (pod) => backendIn(pod) !== undefined,
+  summary: backendIn,
+};
+const zoneWatch: MappedWatch = {
+  kind: nodeKind,
+  summary: zoneIn,
+  actors: ({ metadata }, { entry, view }) =>
+    zoneIn(entry) === undefined ? [] : [...slicesByNode.get(view, metadata.name).values()].flatMap(servedBy),
+};
+
+export const WATCHES: readonly Watch[] = [serviceWatch, podWatch, sliceWatch, zoneWatch];
+
+export function observeBackends({
+  self,
+  context,
+  view,
+  watched,
+}: ObserveScope<EndpointsContext>): AnyEventObject | undefined {
+  const service = watched(serviceWatch)[0]?.record.object as Service | undefined;
+  const slices = slicesOf(view, self).filter(isManaged);
+  if (!service || service.metadata.deletionTimestamp) {
+    // Endpoints that a user created before their Service wait for it.
+    const hadService = service ?? context.selector ?? context.object.metadata.labels?.[ENDPOINTS_MANAGED_BY];
+    return outdated(slices.map(deleteObject)) ?? (hadService ? { type: 'object.delete' } : undefined);
+  }
+  const selector = selectorFor(podSelectorOf(service));
+  const pods = selector
+    ? watched(podWatch, selector).sort((left, right) => (left.key < right.key ? -1 : 1))
+    : [];
+  const zoneOf = (name: string) => {
+    const node = view.get(keyOf({ plural: nodeKind.plural, namespace: '', name }));
+    return node && zoneIn(node);
+  };
+  const backends = pods.map((pod) => backendIn(pod)!);
+  return {
+    type: 'backends.observed',
+    service,
+    backends,
+    slices,
+    zoneOf,
+    revision: view.revision,
+  } satisfies BackendsObserved;
+}

@@ -1,0 +1,86 @@
+// What the Endpoint set of a Service should be: its own subsets, and the writes that update its EndpointSlices. Pure.
+import { type EndpointSlice, endpointSliceKind } from '../../../schemas/service/endpoint-slice.ts';
+import type { Endpoints } from '../../../schemas/service/endpoints.ts';
+import type { Service } from '../../../schemas/service/kind.ts';
+import { createObject, deleteObject, type Write } from '../../kernel/dispatch/writes.ts';
+import { sameJson } from '../../kernel/merge.ts';
+import { generatedName } from '../../kernel/naming.ts';
+import type { Seen } from '../../kernel/view.ts';
+import type { Backend } from '../backend.ts';
+import {
+  endpointsFor,
+  groupsFor,
+  groupsIn,
+  isPublished,
+  MIRRORED_BY,
+  SLICES_BY,
+  sliceFor,
+} from '../desired.ts';
+import { type Group, planSlices } from '../slices.ts';
+
+export interface EndpointsContext {
+  readonly object: Endpoints;
+  /** The selector of its Service: empty when the Service has none, absent until there is a Service. */
+  readonly selector?: Readonly<Record<string, string>>;
+}
+
+export interface BackendsObserved {
+  readonly type: 'backends.observed';
+  readonly service: Service;
+  readonly backends: readonly Backend[];
+  readonly slices: readonly Seen[];
+  readonly zoneOf: (node: string) => string | undefined;
+  /** Of the view. It seeds the names of new slices. */
+  readonly revision: number;
+}
+
+/** Undefined when the Service selects no pods. */
+export function podSelectorOf({ spec }: Service): Readonly<Record<string, string>> | undefined {
+  return spec?.type !== 'ExternalName' && Object.keys(spec?.selector ?? {}).length > 0
+    ? spec!.selector
+    : undefined;
+}
+
+export function planEndpoints(
+  object: Endpoints,
+  observed: BackendsObserved,
+): EndpointsContext & { readonly writes: Write[] } {
+  const { service, backends, slices, zoneOf } = observed;
+  const selector = podSelectorOf(service);
+  if (!selector) {
+    // The user manages the subsets. A Service that loses its selector keeps its last ones.
+    const groups = service.spec?.type === 'ExternalName' ? [] : groupsIn(object);
+    const writes = groups.length > 0 ? sliceWrites(observed, MIRRORED_BY, groups) : slices.map(deleteObject);
+    return { object, selector: {}, writes };
+  }
+  const writes = sliceWrites(observed, SLICES_BY, groupsFor(service, backends, zoneOf));
+  const wanted = endpointsFor(service, backends);
+  if (isPublished(wanted, object, sameJson)) return { object, selector, writes };
+  const { annotations: _replaced, generation = 1, ...kept } = object.metadata;
+  const metadata = { ...kept, ...wanted.metadata, generation: generation + 1 };
+  return { object: { ...wanted, metadata }, selector, writes };
+}
+
+function sliceWrites(
+  { service, slices, revision }: BackendsObserved,
+  by: string,
+  groups: readonly Group[],
+): Write[] {
+  const sliceIn = ({ record }: Seen) => record.object as EndpointSlice;
+  const plan = planSlices(groups, slices.map(sliceIn));
+  const updates = slices.flatMap((entry): Write[] => {
+    const slice = sliceIn(entry);
+    const { name, uid, finalizers } = slice.metadata;
+    if (plan.remove.includes(name)) return [deleteObject(entry)];
+    const content = plan.change.get(name) ?? { ports: slice.ports ?? [], endpoints: slice.endpoints };
+    const wanted = sliceFor(service, name, by, content);
+    if (isPublished(wanted, slice, sameJson)) return [];
+    const metadata = { ...wanted.metadata, uid, finalizers, resourceVersion: String(entry.revision) };
+    return [{ key: entry.key, type: 'object.replace', body: { ...wanted, metadata } }];
+  });
+  const creations = plan.create.map((content, index) => {
+    const name = generatedName(`${service.metadata.name}-`, `${revision}/${index}/${service.metadata.uid}`);
+    return createObject(endpointSliceKind, sliceFor(service, name, by, content));
+  });
+  return [...updates, ...creations];
+}

@@ -1,0 +1,45 @@
+// What a Service reconciles: its load balancer and the existence of its Endpoint set. The `kubernetes` Service also
+// frees the cluster's leaked addresses and ports.
+import { idOfKey, keyOf } from '../../messaging/identity.ts';
+import { endpointsKind } from '../../schemas/service/endpoints.ts';
+import type { Service } from '../../schemas/service/kind.ts';
+import type { Observe } from '../kernel/dispatch/observation.ts';
+import type { Watch } from '../kernel/dispatch/watch.ts';
+import { createObject, deleteObject, outdated, type Write } from '../kernel/dispatch/writes.ts';
+import type { Seen, View } from '../kernel/view.ts';
+import { isBalanced } from './balancer/balanced.ts';
+import { BALANCER_WATCHES, observeBalancer } from './balancer/observe.ts';
+import { endpointsFor } from './desired.ts';
+import { isManaged, slicesOf, sliceWatch } from './endpoints/observe.ts';
+import { podSelectorOf } from './endpoints/plan.ts';
+import { FIRST_SERVICE } from './first.ts';
+import type { ServiceContext } from './machine.ts';
+import { leaks } from './sweep.ts';
+
+export const WATCHES: readonly Watch[] = [
+  { kind: endpointsKind, references: ({ metadata }) => [metadata.name], summary: () => 'exists' },
+  sliceWatch,
+  ...BALANCER_WATCHES,
+  leaks,
+];
+
+export function needsReconcile({ key, record: { object } }: Seen, view: View): boolean {
+  return key === FIRST_SERVICE || isBalanced(object.spec) || endpointWrites(key, object, view).length > 0;
+}
+
+export function observeService(network: string): Observe<ServiceContext> {
+  return (scope) => {
+    const { self, context, view } = scope;
+    const leaked = keyOf(self) === FIRST_SERVICE ? leaks.of(view).due() : [];
+    if (leaked.length > 0) return { type: 'service.leaked', leaked };
+    return observeBalancer(scope, network) ?? outdated(endpointWrites(keyOf(self), context.object, view));
+  };
+}
+
+/** Once the Endpoint set exists, it manages the slices. */
+function endpointWrites(key: string, service: Service, view: View): Write[] {
+  const id = idOfKey(key);
+  if (view.get(keyOf({ ...id, plural: endpointsKind.plural }))) return [];
+  if (podSelectorOf(service)) return [createObject(endpointsKind, endpointsFor(service, []))];
+  return slicesOf(view, id).filter(isManaged).map(deleteObject);
+}

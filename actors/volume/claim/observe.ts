@@ -1,0 +1,107 @@
+// What a PersistentVolumeClaim depends on, and the offers that keep the claims of one host from racing for a volume.
+
+import type { AnyEventObject } from 'xstate';
+import { idOfKey } from '../../../messaging/identity.ts';
+import { nodeKind } from '../../../schemas/node.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { podKind } from '../../../schemas/pod/kind.ts';
+import { claimKind, type VolumeClaim } from '../../../schemas/volume/claim.ts';
+import { type PersistentVolume, volumeKind } from '../../../schemas/volume/persistent-volume.ts';
+import { snapshotKind, type VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
+import { storageClassKind } from '../../../schemas/volume/storage-class.ts';
+import { readModel } from '../../kernel/dispatch/read-model.ts';
+import type { Notify, SourceHost } from '../../kernel/dispatch/watch.ts';
+import type { Seen, View } from '../../kernel/view.ts';
+import { nodeSummary, podSummary, reconcileBy, tableWatch } from '../reconcile.ts';
+import { NO_CLASS, type StorageTable, storageTableOf } from '../table.ts';
+import { claimKey, claimsOf } from '../uses.ts';
+import { Offers } from './choice.ts';
+import { sourceKey } from './data-source.ts';
+import { nextFor } from './next.ts';
+
+/** Offers each free volume to one claim of this host at a time. */
+export class Matching {
+  readonly stop: () => void;
+  private readonly offers = new Offers();
+  private readonly unread = new Map<string, AnyEventObject>();
+  private readonly table: StorageTable;
+  private readonly notify: Notify;
+
+  constructor({ view }: SourceHost, notify: Notify) {
+    this.table = storageTableOf(view);
+    this.notify = notify;
+    this.stop = view.onEach([claimKind.plural], ({ key }) => {
+      this.unread.delete(key);
+      const { state, object } = this.table.claim(key) ?? {};
+      // Queued without the filter, so that its offer is made in its turn and few are open at once.
+      if (state === 'pending') notify(key);
+      if (state === 'binding' || state === 'lost') return;
+      const offered = this.offers.end(key);
+      if (offered !== undefined && offered !== object?.spec?.volumeName) this.notifyWaiting();
+    });
+  }
+
+  /** The offer that was made when the reconcile message was sent, if it is still open. */
+  offerOrNext(key: string): AnyEventObject | undefined {
+    const offer = this.unread.get(key);
+    this.unread.delete(key);
+    return offer ?? this.next(key);
+  }
+
+  next(key: string): AnyEventObject | undefined {
+    const claim = this.table.claim(key);
+    // A claim that has not acted on its offer yet chooses again.
+    const offered = claim?.state === 'pending' || claim?.state === 'lost' ? this.offers.end(key) : undefined;
+    const next: AnyEventObject | undefined = claim && nextFor(claim, this.table, this.offers);
+    const volume = next?.type === 'claim.match' ? next.volume : undefined;
+    this.unread.delete(key);
+    if (volume !== undefined) {
+      this.offers.add(volume, key);
+      this.unread.set(key, next!);
+    }
+    if (offered !== undefined && offered !== volume) this.notifyWaiting();
+    return next;
+  }
+
+  /** An offer was not taken, so the claims that were passed over choose again. */
+  private notifyWaiting(): void {
+    for (const key of this.table.allWaiting()) this.notify(key);
+  }
+}
+
+const matching = readModel((host, notify) => new Matching(host, notify));
+
+const ids = (...groups: Iterable<string>[]) => groups.flatMap((keys) => [...keys].map(idOfKey));
+
+function claimsFor({ metadata, spec }: PersistentVolume, table: StorageTable) {
+  const { claimRef, storageClassName = '' } = spec ?? {};
+  const naming = table.namingVolume(metadata.name);
+  if (claimRef?.name) return ids(naming, [claimKey(claimRef.namespace, claimRef.name)]);
+  return ids(
+    naming,
+    table.waitingIn(storageClassName),
+    storageClassName === '' ? table.waitingIn(NO_CLASS) : [],
+  );
+}
+
+export const claimReconciliation = {
+  ...reconcileBy((key, _table, view) => matching.of(view).offerOrNext(key)),
+  needsReconcile: ({ key }: Seen, view: View) => matching.of(view).next(key) !== undefined,
+  watches: [
+    matching,
+    tableWatch(volumeKind, claimsFor),
+    tableWatch(claimKind, (claim: VolumeClaim, table, key) => {
+      const source = sourceKey(claim);
+      return ids(table.sourcedBy(key), source?.startsWith(`${claimKind.plural}.`) ? [source] : []);
+    }),
+    tableWatch(snapshotKind, ({ spec }: VolumeSnapshot, table, key) => {
+      const source = spec!.source.persistentVolumeClaimName;
+      return [...ids(table.sourcedBy(key)), ...(source ? [source] : [])];
+    }),
+    tableWatch(storageClassKind, ({ metadata }: KubeObject, table) =>
+      ids(table.waitingIn(metadata.name), table.waitingIn(NO_CLASS)),
+    ),
+    tableWatch(podKind, (pod: KubeObject) => claimsOf(pod).map(({ claim }) => claim), podSummary),
+    tableWatch(nodeKind, (_node, table) => ids(table.allWaiting()), nodeSummary),
+  ],
+};

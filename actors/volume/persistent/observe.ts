@@ -1,0 +1,32 @@
+// What a PersistentVolume depends on: its claim, and the pods and nodes that have it attached.
+import { idOfKey } from '../../../messaging/identity.ts';
+import { nodeKind } from '../../../schemas/node.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { podKind } from '../../../schemas/pod/kind.ts';
+import { claimKind } from '../../../schemas/volume/claim.ts';
+import { nodeSummary, podSummary, reconcileBy, tableWatch } from '../reconcile.ts';
+import type { StorageTable } from '../table.ts';
+import { claimKey, claimsOf } from '../uses.ts';
+import { nextForVolume } from './next.ts';
+
+function volumesOf(pod: KubeObject, table: StorageTable): string[] {
+  return claimsOf(pod).flatMap(
+    ({ claim }) => table.claim(claimKey(pod.metadata.namespace, claim))?.object.spec?.volumeName ?? [],
+  );
+}
+
+export const volumeReconciliation = {
+  ...reconcileBy((key, table) => {
+    const volume = table.volume(idOfKey(key).name);
+    return volume && nextForVolume(volume, table);
+  }),
+  watches: [
+    tableWatch(claimKind, (_claim, table, key) => table.heldFor(key).map(({ metadata }) => metadata.name)),
+    tableWatch(podKind, volumesOf, podSummary),
+    tableWatch(
+      nodeKind,
+      ({ metadata }: KubeObject, table) => [...table.lostVolumes(), ...table.attachedTo(metadata.name)],
+      nodeSummary,
+    ),
+  ],
+};

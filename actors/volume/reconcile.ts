@@ -1,0 +1,50 @@
+// What the four storage kinds share: each finds its next event in the storage table of its host.
+import type { AnyEventObject } from 'xstate';
+import { keyOf } from '../../messaging/identity.ts';
+import type { Kind } from '../../schemas/kind.ts';
+import type { ActorDefinition } from '../kernel/definition.ts';
+import { summarize } from '../kernel/dispatch/view-index.ts';
+import type { MappedWatch, ObjectName } from '../kernel/dispatch/watch.ts';
+import type { View } from '../kernel/view.ts';
+import { nodeOf, type StorageTable, storageTableOf } from './table.ts';
+import { claimsOf } from './uses.ts';
+
+/** An event that the machine did not act on is observed again after this time. */
+const RETRY_MS = 1_000;
+
+export function reconcileBy(
+  next: (key: string, table: StorageTable, view: View) => AnyEventObject | undefined,
+): Pick<ActorDefinition, 'needsReconcile' | 'observe'> {
+  return {
+    needsReconcile: ({ key }, view) => next(key, storageTableOf(view), view) !== undefined,
+    observe({ self, view, revision, requeueIn }) {
+      const key = keyOf(self);
+      requeueIn(RETRY_MS);
+      // The table follows the view, so it must show the record that the machine decides on.
+      return view.get(key)?.revision === revision ? next(key, storageTableOf(view), view) : undefined;
+    },
+  };
+}
+
+/** A watch whose actors are looked up in the storage table. */
+export function tableWatch<T>(
+  kind: Kind,
+  actors: (object: T, table: StorageTable, key: string) => Iterable<ObjectName>,
+  summary?: MappedWatch['summary'],
+): MappedWatch {
+  return {
+    kind,
+    summary,
+    actors: (object, { view, entry }) => actors(object, storageTableOf(view), entry.key),
+  };
+}
+
+export const nodeSummary = summarize(({ record }) => {
+  const node = nodeOf(record);
+  return { ...node, provisioners: [...node.provisioners].sort() };
+});
+
+/** Every change of a pod with claims matters, and none of a pod without. */
+export const podSummary = summarize(({ record, revision }) =>
+  claimsOf(record.object).length > 0 ? revision : 0,
+);

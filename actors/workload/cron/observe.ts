@@ -1,0 +1,36 @@
+// Summarises the Jobs of a CronJob for its machine.
+import type { Job } from '../../../schemas/workload/job.ts';
+import { jobKind } from '../../../schemas/workload/job.ts';
+import { INSTANTIATE } from '../../../schemas/workload/notes.ts';
+import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
+import { summarize } from '../../kernel/dispatch/view-index.ts';
+import type { Seen } from '../../kernel/view.ts';
+import type { CronSeen, RunSeen } from './events.ts';
+import type { CronContext } from './plan.ts';
+
+export const jobSummary = summarize(knownJob);
+
+export function observeJobs({ context, owned, view }: ObserveScope<CronContext>): CronSeen {
+  const { uid = '', generation = 1 } = context.object.metadata;
+  return {
+    type: 'cronjob.seen',
+    uid,
+    generation,
+    revision: view.revision,
+    jobs: owned(jobKind).map(jobSummary),
+  };
+}
+
+function knownJob({ record }: Seen): RunSeen {
+  const { metadata, status } = record.object as Job;
+  const { name, uid = '', creationTimestamp = '', deletionTimestamp, annotations } = metadata;
+  const end = status?.conditions?.find(({ type }) => type === 'Complete' || type === 'Failed');
+  return {
+    name,
+    uid,
+    createdAt: Date.parse(creationTimestamp) || 0,
+    leaving: deletionTimestamp !== undefined,
+    ...(end && { end: end.type as RunSeen['end'], endedAt: Date.parse(end.lastTransitionTime ?? '') || 0 }),
+    ...(annotations?.[INSTANTIATE] === 'manual' && { manual: true }),
+  };
+}

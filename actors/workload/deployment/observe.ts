@@ -1,0 +1,92 @@
+// Summarises the ReplicaSets of a Deployment for its machine.
+import { ALLOWED, DESIRED, REVISION } from '../../../schemas/workload/notes.ts';
+import { type ReplicaSet, replicaSetKind } from '../../../schemas/workload/replica-set.ts';
+import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
+import { summarize } from '../../kernel/dispatch/view-index.ts';
+import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
+import { stateOf } from '../../kernel/record.ts';
+import type { Seen } from '../../kernel/view.ts';
+import { type Adoptable, Adoption } from '../adoption.ts';
+import type { SetContext } from '../set/plan.ts';
+import type { DeploymentSeen, SetSeen } from './events.ts';
+import type { DeploymentContext } from './plan.ts';
+import { notesOf, textOf } from './template.ts';
+
+interface KnownSet extends Adoptable {
+  readonly seen: Omit<SetSeen, 'isNew' | 'isSynced' | 'order'>;
+  readonly order: SetContext['order'];
+  readonly template: string;
+  readonly annotations: Readonly<Record<string, string>>;
+  readonly minReadySeconds: number;
+}
+
+export const setSummary = summarize(knownSet);
+export const adoption = new Adoption(replicaSetKind, setSummary);
+
+export function observeSets(
+  scope: ObserveScope<DeploymentContext>,
+): DeploymentSeen | DependentsOutdated | undefined {
+  const owned = scope.owned(replicaSetKind);
+  return adoption.observe(scope, owned) ?? setsSeen(scope, owned.map(setSummary));
+}
+
+function setsSeen(
+  { context: { object }, view }: ObserveScope<DeploymentContext>,
+  all: readonly KnownSet[],
+): DeploymentSeen | undefined {
+  const { metadata, spec } = object;
+  const { uid = '', generation = 1 } = metadata;
+  const template = textOf(spec!.template);
+  // The next ReplicaSet of this template needs the name of the one that is terminating.
+  if (all.some((set) => set.isLeaving && set.template === template)) return undefined;
+  const notes = Object.entries(notesOf(object));
+  const mine = all.filter(({ isLeaving }) => !isLeaving);
+  mine.sort(
+    (left, right) =>
+      left.seen.createdAt - right.seen.createdAt || (left.seen.name < right.seen.name ? -1 : 1),
+  );
+  // Of several with this template the oldest counts.
+  const fresh = mine.find((set) => set.template === template);
+  const sets = mine.map((set) => ({
+    ...set.seen,
+    isNew: set === fresh,
+    isSynced:
+      set.minReadySeconds === (spec!.minReadySeconds ?? 0) &&
+      notes.every(([name, value]) => set.annotations[name] === value),
+    order: set.order?.by === uid ? set.order.number : 0,
+  }));
+  return { type: 'deployment.seen', uid, generation, revision: view.revision, sets };
+}
+
+function knownSet({ record }: Seen): KnownSet {
+  const { metadata, spec } = record.object as ReplicaSet;
+  const { name, uid = '', labels = {}, annotations = {}, creationTimestamp = '' } = metadata;
+  const { tally, making, order, failure } = stateOf(record).context as SetContext;
+  const numberIn = (note: string) => Number.parseInt(annotations[note] ?? '', 10);
+  const [desired, allowed] = [numberIn(DESIRED), numberIn(ALLOWED)];
+  const { replicas: wanted = 1, template, minReadySeconds = 0 } = spec!;
+  const { replicas, ready, available, terminating } = tally;
+  return {
+    labels,
+    isLeaving: metadata.deletionTimestamp !== undefined,
+    seen: {
+      name,
+      uid,
+      createdAt: Date.parse(creationTimestamp) || 0,
+      revision: numberIn(REVISION) || 0,
+      wanted,
+      most: Math.max(wanted, replicas + making.length),
+      replicas,
+      ready,
+      available,
+      terminating,
+      ...(Number.isNaN(desired) ? {} : { desired }),
+      ...(Number.isNaN(allowed) ? {} : { allowed }),
+      ...(failure && { failure: failure.message }),
+    },
+    order,
+    template: textOf(template),
+    annotations,
+    minReadySeconds,
+  };
+}

@@ -1,0 +1,54 @@
+// Summarises the pods of a Job for its machine.
+import type { Pod } from '../../../schemas/pod/kind.ts';
+import { podKind } from '../../../schemas/pod/kind.ts';
+import { JOB_TRACKING } from '../../../schemas/workload/notes.ts';
+import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
+import { summarize } from '../../kernel/dispatch/view-index.ts';
+import { stateOf } from '../../kernel/record.ts';
+import type { Seen } from '../../kernel/view.ts';
+import type { JobSeen, PodSeen } from './events.ts';
+import { type Failure, failureOf, judged } from './failure-policy.ts';
+import type { JobContext } from './plan.ts';
+
+interface KnownPod extends PodSeen {
+  readonly failure?: Failure;
+}
+
+export const podSummary = summarize(knownPod);
+
+/** Leaves out the pods that the Job has counted and released. */
+export function observePods({ context: { object, pods }, owned, view }: ObserveScope<JobContext>): JobSeen {
+  const { metadata, spec } = object;
+  const all = owned(podKind).map(podSummary);
+  const { uid = '', generation = 1, namespace } = metadata;
+  const policy = spec!.podFailurePolicy;
+  const mine = all.filter(
+    ({ name, state, held }) => held || state === 'running' || Object.hasOwn(pods, name),
+  );
+  const told = mine.map(({ failure, ...pod }): PodSeen => {
+    return { ...pod, ...(policy && failure && judged(policy, failure, `${namespace}/${pod.name}`)) };
+  });
+  return { type: 'job.seen', uid, generation, revision: view.revision, pods: told };
+}
+
+function knownPod({ record }: Seen): KnownPod {
+  const pod = record.object as Pod;
+  const { name, uid = '', finalizers = [], deletionTimestamp } = pod.metadata;
+  const { phase, conditions = [], containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};
+  // Of one that was ended by force nobody may have said how it ended.
+  const isOver = phase === 'Failed' || stateOf(record).value === 'gone';
+  const state = phase === 'Succeeded' ? 'succeeded' : isOver ? 'failed' : 'running';
+  const restarts = [...initContainerStatuses, ...containerStatuses].map(
+    ({ restartCount = 0 }) => restartCount,
+  );
+  return {
+    name,
+    uid,
+    state,
+    leaving: deletionTimestamp !== undefined,
+    ready: conditions.some(({ type, status }) => type === 'Ready' && status === 'True'),
+    held: finalizers.includes(JOB_TRACKING),
+    restarts: restarts.reduce((sum, count) => sum + count, 0),
+    ...(state === 'failed' && { failure: failureOf(pod) }),
+  };
+}

@@ -1,0 +1,63 @@
+// Summarises the pods of a DaemonSet or StatefulSet for its machine.
+import { type Pod, podKind } from '../../../schemas/pod/kind.ts';
+import { controllerRevisionKind } from '../../../schemas/workload/controller-revision.ts';
+import { REVISION_LABEL } from '../../../schemas/workload/notes.ts';
+import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
+import { summarize } from '../../kernel/dispatch/view-index.ts';
+import type { Owns } from '../../kernel/dispatch/watch.ts';
+import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
+import type { Seen } from '../../kernel/view.ts';
+import { type Adoptable, Adoption } from '../adoption.ts';
+import type { PodSeen, PodsSeen } from './events.ts';
+import { observeHistory } from './history.ts';
+import type { Strategy } from './machine.ts';
+import { isNews, type UpkeepContext } from './plan.ts';
+
+interface KnownPod extends Adoptable {
+  readonly seen: PodSeen;
+}
+
+export type Observed = PodsSeen | DependentsOutdated | undefined;
+
+export const podSummary = summarize(knownPod);
+export const adoption = new Adoption(podKind, podSummary);
+export const OWNS: readonly Owns[] = [{ kind: podKind, summary: podSummary }, controllerRevisionKind];
+
+/** Pods go first, so that a ControllerRevision that cannot be written does not block them. */
+export function podsOrHistory(
+  scope: ObserveScope<UpkeepContext>,
+  strategy: Strategy,
+  found: Pick<PodsSeen, 'pods' | 'nodes'>,
+): Observed {
+  const { context, view, nowMs } = scope;
+  const { uid = '', generation = 1 } = context.object.metadata;
+  const seen: PodsSeen = { type: 'pods.seen', uid, generation, revision: view.revision, ...found };
+  const { context: after, dueAt } = strategy.plan(context, seen, nowMs);
+  if (dueAt !== undefined) scope.requeueIn(dueAt - nowMs);
+  return isNews(context, seen, after) ? seen : observeHistory(scope);
+}
+
+function knownPod({ record }: Seen): KnownPod {
+  const { metadata, spec, status } = record.object as Pod;
+  const { name, uid = '', labels = {}, creationTimestamp = '', deletionTimestamp } = metadata;
+  const { phase = 'Pending', conditions = [] } = status ?? {};
+  const ready = conditions.find((condition) => condition.type === 'Ready' && condition.status === 'True');
+  const leaving = deletionTimestamp !== undefined;
+  const seen: PodSeen = {
+    name,
+    uid,
+    node: spec?.nodeName || nodeMeantBy(record.object as Pod) || '',
+    template: labels[REVISION_LABEL] ?? '',
+    phase,
+    leaving,
+    createdAt: Date.parse(creationTimestamp) || 0,
+    readySince: ready ? Date.parse(ready.lastTransitionTime ?? '') || 1 : 0,
+  };
+  return { labels, isLeaving: leaving || phase === 'Succeeded' || phase === 'Failed', seen };
+}
+
+/** The one node that the pod of a DaemonSet asks for. */
+function nodeMeantBy({ spec }: Pod): string | undefined {
+  const { requiredDuringSchedulingIgnoredDuringExecution: required } = spec?.affinity?.nodeAffinity ?? {};
+  return required?.nodeSelectorTerms[0]?.matchFields?.[0]?.values?.[0];
+}
