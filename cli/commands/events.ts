@@ -1,6 +1,6 @@
 // `troupe events`: as `get events` and how often each was seen; of one object or of some types when asked so.
 
-import { eventColumns } from '../../gateway/tables/events.ts';
+import { eventColumns } from '../../schemas/columns/events.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { kindOfWord } from '../resources.ts';

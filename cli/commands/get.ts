@@ -1,8 +1,8 @@
 // `troupe get`: objects as tables, documents or names; once, or as they change.
 
-import { type Column, columnsOf } from '../../gateway/tables/columns.ts';
-import { byLastSeen } from '../../gateway/tables/events.ts';
 import type { WatchEvent } from '../../messaging/client/index.ts';
+import { type Column, columnsOf } from '../../schemas/columns/columns.ts';
+import { byLastSeen } from '../../schemas/columns/events.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -2,8 +2,8 @@
 // once.
 import type { Command } from 'commander';
 import type { JoinRole, Token } from '../../actors/cluster/joining/token.ts';
-import { humanDuration } from '../../gateway/tables/age.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
+import { humanDuration } from '../../schemas/columns/age.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { CommandDefinition } from '../command.ts';
 import { DEFAULT_CLUSTER, stateDirectory } from '../context.ts';

@@ -2,10 +2,10 @@
 // pod runs with its own address, fetches its page, prints the table and what was said. It starts nothing and
 // takes nothing down.
 
-import { columnsOf } from '../../gateway/tables/columns.ts';
 import { type Client, clientOf, type Fact, kindNamed } from '../../messaging/client/index.ts';
 import type { Bus, Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
+import { columnsOf } from '../../schemas/columns/columns.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { Table } from '../print/table.ts';

@@ -1,6 +1,6 @@
 // The Events at the end of a description, oldest first.
 
-import { byLastSeen, seenText } from '../../gateway/tables/events.ts';
+import { byLastSeen, seenText } from '../../schemas/columns/events.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { Page } from './page.ts';
 

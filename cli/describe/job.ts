@@ -1,5 +1,5 @@
 // Jobs and CronJobs in words, laid out as kubectl does.
-import { jobDuration, selectorText } from '../../gateway/tables/workloads.ts';
+import { jobDuration, selectorText } from '../../schemas/columns/workloads.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { controllerOf } from '../../schemas/owner.ts';

@@ -1,6 +1,6 @@
 // A pod in words, laid out as kubectl does.
 
-import { ageOf } from '../../gateway/tables/age.ts';
+import { ageOf } from '../../schemas/columns/age.ts';
 import type { Event } from '../../schemas/event.ts';
 import { controllerOf } from '../../schemas/owner.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

@@ -1,6 +1,6 @@
 // A Service as `describe` shows it, and its Endpoints and EndpointSlices, as kubectl does.
 
-import { selectorOf, sliceText } from '../../gateway/tables/services.ts';
+import { selectorOf, sliceText } from '../../schemas/columns/services.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Endpoint, EndpointSlice } from '../../schemas/service/endpoint-slice.ts';

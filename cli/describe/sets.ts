@@ -1,5 +1,5 @@
 // DaemonSets and StatefulSets in words, laid out as kubectl does.
-import { nodeSelectorText, selectorText } from '../../gateway/tables/workloads.ts';
+import { nodeSelectorText, selectorText } from '../../schemas/columns/workloads.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

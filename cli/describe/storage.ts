@@ -1,7 +1,7 @@
 // PersistentVolumes, their claims and StorageClasses as `describe` shows them, as kubectl does.
 import { claimsOf } from '../../actors/volume/uses.ts';
-import { ageOf } from '../../gateway/tables/age.ts';
-import { claimOf } from '../../gateway/tables/volumes.ts';
+import { ageOf } from '../../schemas/columns/age.ts';
+import { claimOf } from '../../schemas/columns/volumes.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { NodeSelector } from '../../schemas/pod/affinity.ts';

@@ -1,6 +1,6 @@
 // Deployments and ReplicaSets in words, laid out as kubectl does.
 
-import { selectorText } from '../../gateway/tables/workloads.ts';
+import { selectorText } from '../../schemas/columns/workloads.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { controllerOf } from '../../schemas/owner.ts';

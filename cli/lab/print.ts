@@ -1,8 +1,8 @@
 // How a lab is shown: a row a machine. Pure.
 
-import { humanDuration } from '../../gateway/tables/age.ts';
 import { ALL } from '../../lab/machines/cuts.ts';
 import type { MachineState } from '../../lab/machines/lab.ts';
+import { humanDuration } from '../../schemas/columns/age.ts';
 import { alignTabs, TABLE_TABS } from '../print/tabs.ts';
 
 export function labTable(machines: readonly MachineState[]): string {

@@ -1,8 +1,8 @@
 // The pod that a word of the command line leads to: the pod itself, or of a Service or workload the one that is
 // likeliest to answer, waited for when there is none yet. In kubectl's order and words. It reaches into nothing.
 
-import { selectorText } from '../../gateway/tables/workloads.ts';
 import type { Client } from '../../messaging/client/index.ts';
+import { selectorText } from '../../schemas/columns/workloads.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

@@ -4,7 +4,7 @@ import type { WatchEvent } from '../../messaging/client/index.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Asked } from '../request.ts';
-import { type TableOptions, tableOf } from '../tables/table.ts';
+import { type TableOptions, tableOf } from './table.ts';
 
 export interface ListOf {
   readonly metadata: object;

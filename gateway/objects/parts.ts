@@ -2,11 +2,11 @@
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { difference } from '../../schemas/patch/difference.ts';
+import { patched } from '../../schemas/patch/patched.ts';
 import type { ValueAnswer } from '../answers.ts';
 import type { GatewayLimits } from '../limits.ts';
-import { patched } from '../patches/patched.ts';
 import { type Asked, mediaTypeOf } from '../request.ts';
-import { difference } from './difference.ts';
 import { patchObject } from './patch.ts';
 import { getObject } from './read.ts';
 import { type Target, unserved } from './target.ts';

@@ -2,7 +2,7 @@
 // its name, and is referred to from there.
 import type { Kind } from '../../schemas/kinds.ts';
 import { type Description, describe } from '../../schemas/meta.ts';
-import { strategyOf } from '../patches/strategy.ts';
+import { strategyOf } from '../../schemas/patch/strategy.ts';
 
 export type Schema = Readonly<Record<string, unknown>>;
 

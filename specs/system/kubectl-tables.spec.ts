@@ -1,7 +1,7 @@
 // Our tables as the real kubectl prints them: the same text as that of `troupe get`.
 import { Table } from '../../cli/print/table.ts';
-import { columnsOf } from '../../gateway/tables/columns.ts';
-import { tableOf } from '../../gateway/tables/table.ts';
+import { tableOf } from '../../gateway/objects/table.ts';
+import { columnsOf } from '../../schemas/columns/columns.ts';
 import { KINDS } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { everyField } from '../support/every-field.ts';

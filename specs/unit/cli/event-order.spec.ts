@@ -1,5 +1,5 @@
 // The order in which Events are shown: as they happened, also within one second.
-import { byLastSeen } from '../../../gateway/tables/events.ts';
+import { byLastSeen } from '../../../schemas/columns/events.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 
 const event = (reason: string, lastTimestamp: string, resourceVersion: string): KubeObject => ({

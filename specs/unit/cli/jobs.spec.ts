@@ -2,7 +2,7 @@
 import { parse } from 'yaml';
 import { describeCronJob, describeJob } from '../../../cli/describe/job.ts';
 import { Page } from '../../../cli/describe/page.ts';
-import { columnsOf } from '../../../gateway/tables/columns.ts';
+import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { cronJob, job } from '../../support/workloads.ts';
 import { NOW_MS } from './objects.ts';
 import { Rig } from './rig.ts';

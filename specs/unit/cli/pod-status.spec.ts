@@ -1,4 +1,4 @@
-import { summarise } from '../../../gateway/tables/pod-status.ts';
+import { summarise } from '../../../schemas/columns/pod-status.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { NOW_MS } from './objects.ts';
 

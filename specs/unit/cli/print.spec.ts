@@ -1,9 +1,9 @@
 import { printable, Table } from '../../../cli/print/table.ts';
 import { alignTabs, DESCRIBE_TABS, TABLE_TABS } from '../../../cli/print/tabs.ts';
 import { longTime, parseDuration } from '../../../cli/print/time.ts';
-import { ageOf, humanDuration } from '../../../gateway/tables/age.ts';
-import { columnsOf } from '../../../gateway/tables/columns.ts';
-import { eventColumns } from '../../../gateway/tables/events.ts';
+import { ageOf, humanDuration } from '../../../schemas/columns/age.ts';
+import { columnsOf } from '../../../schemas/columns/columns.ts';
+import { eventColumns } from '../../../schemas/columns/events.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { NOW_MS, podEvents, richNode, richPod } from './objects.ts';
 

@@ -2,7 +2,7 @@
 
 import { Page } from '../../../cli/describe/page.ts';
 import { describeEndpoints, describeService, describeSlice } from '../../../cli/describe/service.ts';
-import { columnsOf } from '../../../gateway/tables/columns.ts';
+import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { NOW_MS } from './objects.ts';
 
 const metadata = { name: 'web', namespace: 'default', creationTimestamp: '2026-01-01T11:00:00Z' };

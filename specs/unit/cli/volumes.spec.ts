@@ -2,7 +2,7 @@
 
 import { Page } from '../../../cli/describe/page.ts';
 import { describeClaim, describeClass, describePersistentVolume } from '../../../cli/describe/storage.ts';
-import { columnsOf } from '../../../gateway/tables/columns.ts';
+import { columnsOf } from '../../../schemas/columns/columns.ts';
 import {
   claim,
   podUsing,

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
-import { patched } from '../../../gateway/patches/patched.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { patched } from '../../../schemas/patch/patched.ts';
 
 const MERGE = 'application/merge-patch+json';
 const JSON_PATCH = 'application/json-patch+json';

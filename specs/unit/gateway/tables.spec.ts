@@ -1,4 +1,4 @@
-import { tableOf } from '../../../gateway/tables/table.ts';
+import { tableOf } from '../../../gateway/objects/table.ts';
 import { eventKind } from '../../../schemas/event.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { deploymentKind } from '../../../schemas/workload/deployment.ts';

@@ -1,16 +1,16 @@
 // The columns of workloads, as kubectl prints them.
-import type { KubeObject } from '../../schemas/object.ts';
-import { orThrow } from '../../schemas/or-throw.ts';
-import { controllerOf } from '../../schemas/owner.ts';
-import { formatSelector, selectorOf } from '../../schemas/selector.ts';
-import type { ControllerRevision } from '../../schemas/workload/controller-revision.ts';
-import type { CronJob, CronJobSpec } from '../../schemas/workload/cron-job.ts';
-import type { DaemonSet } from '../../schemas/workload/daemon-set.ts';
-import type { Deployment } from '../../schemas/workload/deployment.ts';
-import type { Job } from '../../schemas/workload/job.ts';
-import type { Replicated } from '../../schemas/workload/pod-template.ts';
-import type { ReplicaSet } from '../../schemas/workload/replica-set.ts';
-import type { StatefulSet } from '../../schemas/workload/stateful-set.ts';
+import type { KubeObject } from '../object.ts';
+import { orThrow } from '../or-throw.ts';
+import { controllerOf } from '../owner.ts';
+import { formatSelector, selectorOf } from '../selector.ts';
+import type { ControllerRevision } from '../workload/controller-revision.ts';
+import type { CronJob, CronJobSpec } from '../workload/cron-job.ts';
+import type { DaemonSet } from '../workload/daemon-set.ts';
+import type { Deployment } from '../workload/deployment.ts';
+import type { Job } from '../workload/job.ts';
+import type { Replicated } from '../workload/pod-template.ts';
+import type { ReplicaSet } from '../workload/replica-set.ts';
+import type { StatefulSet } from '../workload/stateful-set.ts';
 import { ageOf, humanDuration } from './age.ts';
 import type { Column } from './columns.ts';
 

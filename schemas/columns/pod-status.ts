@@ -1,8 +1,8 @@
 // What kubectl shows of a pod in READY, STATUS and RESTARTS: one word that tells why a pod is not simply
 // running. Pure.
-import type { Pod } from '../../schemas/pod/kind.ts';
-import type { ContainerStatus } from '../../schemas/pod/pod-status.ts';
-import { parseTimestamp } from '../../schemas/time.ts';
+import type { Pod } from '../pod/kind.ts';
+import type { ContainerStatus } from '../pod/pod-status.ts';
+import { parseTimestamp } from '../time.ts';
 import { humanDuration } from './age.ts';
 
 export interface PodSummary {

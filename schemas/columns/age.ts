@@ -1,5 +1,5 @@
 // Durations as kubectl shows them. Formatting only: what time it is comes from a Clock.
-import { parseTimestamp } from '../../schemas/time.ts';
+import { parseTimestamp } from '../time.ts';
 
 const SECOND = 1_000;
 const MINUTE = 60;

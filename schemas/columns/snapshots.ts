@@ -1,7 +1,7 @@
 // The columns of VolumeSnapshots, their contents and classes, as kubectl prints them.
-import type { VolumeSnapshot } from '../../schemas/volume/snapshot.ts';
-import type { SnapshotClass } from '../../schemas/volume/snapshot-class.ts';
-import type { SnapshotContent } from '../../schemas/volume/snapshot-content.ts';
+import type { VolumeSnapshot } from '../volume/snapshot.ts';
+import type { SnapshotClass } from '../volume/snapshot-class.ts';
+import type { SnapshotContent } from '../volume/snapshot-content.ts';
 import { ageOf } from './age.ts';
 import type { Column } from './columns.ts';
 

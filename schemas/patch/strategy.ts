@@ -1,5 +1,5 @@
 // How a value changes under a strategic merge patch, by what stands beside its codec.
-import type { Description } from '../../schemas/meta.ts';
+import type { Description } from '../meta.ts';
 
 export interface Strategy {
   /** In Kubernetes' words, as `x-kubernetes-patch-strategy` has them; absent for what simply follows its type. */

@@ -1,15 +1,15 @@
 // The columns of each kind, as Kubernetes has them: `troupe get` prints them, and kubectl gets them as tables. Kinds
 // without columns of their own show their name and age.
-import type { ConfigMap } from '../../schemas/config-map.ts';
-import type { DisruptionBudget } from '../../schemas/disruption-budget.ts';
-import type { Kind } from '../../schemas/kinds.ts';
-import type { Node } from '../../schemas/node.ts';
-import type { KubeObject } from '../../schemas/object.ts';
-import type { Pod } from '../../schemas/pod/kind.ts';
-import type { PriorityClass } from '../../schemas/priority-class.ts';
-import type { Secret } from '../../schemas/secret.ts';
-import type { EndpointSlice } from '../../schemas/service/endpoint-slice.ts';
-import type { Service } from '../../schemas/service/kind.ts';
+import type { ConfigMap } from '../config-map.ts';
+import type { DisruptionBudget } from '../disruption-budget.ts';
+import type { Kind } from '../kinds.ts';
+import type { Node } from '../node.ts';
+import type { KubeObject } from '../object.ts';
+import type { Pod } from '../pod/kind.ts';
+import type { PriorityClass } from '../priority-class.ts';
+import type { Secret } from '../secret.ts';
+import type { EndpointSlice } from '../service/endpoint-slice.ts';
+import type { Service } from '../service/kind.ts';
 import { ageOf } from './age.ts';
 import { EVENT } from './events.ts';
 import { summarise } from './pod-status.ts';

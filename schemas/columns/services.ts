@@ -1,7 +1,7 @@
 // The columns of Services, Endpoints and EndpointSlices, as kubectl prints them.
-import type { EndpointSlice } from '../../schemas/service/endpoint-slice.ts';
-import type { Endpoints } from '../../schemas/service/endpoints.ts';
-import type { Service } from '../../schemas/service/kind.ts';
+import type { EndpointSlice } from '../service/endpoint-slice.ts';
+import type { Endpoints } from '../service/endpoints.ts';
+import type { Service } from '../service/kind.ts';
 
 const NONE = '<none>';
 const UNSET = '<unset>';

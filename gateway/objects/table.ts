@@ -1,7 +1,8 @@
 // Objects as rows of a `meta.k8s.io/v1 Table`, which is what kubectl asks for with `get`: it prints them as they come.
+
+import { allColumnsOf } from '../../schemas/columns/columns.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { allColumnsOf } from './columns.ts';
 
 export interface TableOptions {
   readonly nowMs: number;

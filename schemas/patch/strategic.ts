@@ -6,11 +6,11 @@
 //   $retainKeys: [name, emptyDir]                all other fields of this object go
 //   $setElementOrder/containers: [{name: a}, …]  in which order the list is to be
 //   $deleteFromPrimitiveList/finalizers: [a]     what leaves a list of single values
-import { TroupeError } from '../../schemas/errors.ts';
-import { kindOf } from '../../schemas/kinds.ts';
-import { type Description, describe } from '../../schemas/meta.ts';
-import type { KubeObject } from '../../schemas/object.ts';
-import { isPlainObject } from '../../schemas/shape.ts';
+import { TroupeError } from '../errors.ts';
+import { kindOf } from '../kinds.ts';
+import { type Description, describe } from '../meta.ts';
+import type { KubeObject } from '../object.ts';
+import { isPlainObject } from '../shape.ts';
 import { type Item, keyOf, mergedList } from './lists.ts';
 import { strategyOf } from './strategy.ts';
 

@@ -1,6 +1,6 @@
 // Events in a table and in words: when they were seen, how often, of what and by whom. Formatting only.
-import type { Event } from '../../schemas/event.ts';
-import type { KubeObject } from '../../schemas/object.ts';
+import type { Event } from '../event.ts';
+import type { KubeObject } from '../object.ts';
 import { ageOf } from './age.ts';
 import type { Column } from './columns.ts';
 

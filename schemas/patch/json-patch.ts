@@ -1,8 +1,8 @@
 // JSON patch, RFC 6902: a list of operations, of which all succeed or none is done.
 import { sameJson } from '../../actors/kernel/merge.ts';
-import { TroupeError } from '../../schemas/errors.ts';
-import { isPlainObject } from '../../schemas/shape.ts';
-import { MAX_DEPTH } from '../../schemas/validate.ts';
+import { TroupeError } from '../errors.ts';
+import { isPlainObject } from '../shape.ts';
+import { MAX_DEPTH } from '../validate.ts';
 
 /** As many as Kubernetes takes. */
 const MAX_OPERATIONS = 10_000;

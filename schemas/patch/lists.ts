@@ -1,7 +1,7 @@
 // Merges the items of a list with those of a strategic merge patch, and puts them in order: those that the patch
 // names in its own, the others between them where they stood.
-import { TroupeError } from '../../schemas/errors.ts';
-import { isPlainObject } from '../../schemas/shape.ts';
+import { TroupeError } from '../errors.ts';
+import { isPlainObject } from '../shape.ts';
 
 export type Item = unknown;
 

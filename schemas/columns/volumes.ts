@@ -1,9 +1,9 @@
 // The columns of PersistentVolumes, their claims and StorageClasses, as kubectl prints them.
-import type { KubeObject } from '../../schemas/object.ts';
-import { shortModes } from '../../schemas/volume/access-modes.ts';
-import type { VolumeClaim } from '../../schemas/volume/claim.ts';
-import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
-import { isDefaultClass, type StorageClass } from '../../schemas/volume/storage-class.ts';
+import type { KubeObject } from '../object.ts';
+import { shortModes } from '../volume/access-modes.ts';
+import type { VolumeClaim } from '../volume/claim.ts';
+import type { PersistentVolume } from '../volume/persistent-volume.ts';
+import { isDefaultClass, type StorageClass } from '../volume/storage-class.ts';
 import type { Column } from './columns.ts';
 
 const UNSET = '<unset>';
