@@ -1,8 +1,4 @@
-// The library's door: everything a program needs to run a cluster inside itself, or to speak to one elsewhere.
-import { Client } from './messaging/client/index.ts';
-import { connectNats } from './messaging/nats/index.ts';
-import { silentTrace, systemClock, systemRandom } from './messaging/system/index.ts';
-
+// The public exports of the library.
 export { type RunningHost, type StartHostOptions, startHost } from './actors/host.ts';
 export {
   type ActorDefinition,
@@ -12,9 +8,25 @@ export {
   type PerformEffect,
 } from './actors/kernel/definition.ts';
 export type { Retention } from './actors/kernel/store/retention.ts';
+export { defineKind } from './actors/kernel/registry/define-kind.ts';
+export {
+  effect,
+  type KernelEvent,
+  kernelEffects,
+  type MachineEvent,
+  type MachineTypes,
+  machineTypes,
+  type RelatedChanged,
+} from './actors/kernel/registry/machine-types.ts';
+export { renameStates } from './actors/kernel/registry/rename-states.ts';
+export type { ObjectOf, UserKindOptions, UserWatch } from './actors/kernel/registry/user-kind.ts';
+export type { UserScope } from './actors/kernel/registry/user-scope.ts';
+export type { RecordUpgrade } from './actors/kernel/versions.ts';
 export { type Agent, type AgentOptions, startAgent } from './actors/node/agent/agent.ts';
 export { Cluster, type ClusterOptions, type NatsTarget, startCluster } from './lab/cluster.ts';
 export { type SimulatedNodeOptions, startSimulatedNode } from './lab/sim/node.ts';
+export { type ConnectOptions, connect, type HostKindsOptions, hostKinds } from './library/connect.ts';
+export type { ActorRef, TypedKind } from './messaging/client/handle.ts';
 export {
   Client,
   type RemoteConnection,
@@ -32,46 +44,3 @@ export type { KubeObject, ObjectMeta } from './schemas/object.ts';
 export type { PlacementReport } from './schemas/placement-report.ts';
 export type { Pod } from './schemas/pod/kind.ts';
 export type { MetricsList, NodeMetrics, PodMetrics } from './schemas/usage.ts';
-
-export interface ConnectOptions {
-  /** `nats://host:port`, one or more. */
-  readonly servers: string | readonly string[];
-  readonly user?: string;
-  readonly pass?: string;
-  readonly token?: string;
-  /** Path of a `.creds` file. */
-  readonly creds?: string;
-  /** Name of the cluster. Default `dev`. */
-  readonly cluster?: string;
-}
-
-/**
- * Connects to a running cluster over NATS. Errors: `UNAVAILABLE` when no server answers, `UNAUTHORIZED`.
- *
- * @example
- * ```ts
- * await using cluster = await connect({ servers: 'nats://127.0.0.1:4222' });
- * for await (const fact of cluster.facts()) console.log(fact.type, fact.subject);
- * ```
- */
-export async function connect(options: ConnectOptions): Promise<Client> {
-  const { cluster = 'dev', ...target } = options;
-  const clock = systemClock();
-  const random = systemRandom();
-  const nats = await connectNats({ ...target, name: 'troupe-client', clock, random, trace: silentTrace });
-  return new ConnectedClient({ bus: nats.bus, clock, random, cluster }, () => nats.close());
-}
-
-class ConnectedClient extends Client {
-  readonly #disconnect: () => Promise<void>;
-
-  constructor(options: ConstructorParameters<typeof Client>[0], disconnect: () => Promise<void>) {
-    super(options);
-    this.#disconnect = disconnect;
-  }
-
-  override async close(): Promise<void> {
-    await super.close();
-    await this.#disconnect();
-  }
-}

@@ -3,15 +3,19 @@
 import { type ActorId, keyOf } from '../messaging/identity.ts';
 import { hasCode } from '../schemas/errors.ts';
 import type { KubeObject } from '../schemas/object.ts';
+import { CustomResourceDefinition } from './cluster/custom/actor.ts';
+import { type KindHosts, startKindHosts } from './cluster/custom/kind-hosts.ts';
+import { registerCustomKinds } from './cluster/custom/registration.ts';
 import { garbageCollection } from './cluster/garbage-collector.ts';
 import { FIRST_NAMESPACES, namespaceActor } from './cluster/namespace.ts';
 import { ConfigMap, Secret } from './config/actor.ts';
 import { PodDisruptionBudget } from './disruption/actor.ts';
 import type { ActorDefinition } from './kernel/definition.ts';
-import { Host, type HostOptions } from './kernel/host.ts';
+import { Host } from './kernel/host.ts';
 import { openBuckets } from './kernel/host-buckets.ts';
 import { Compactor } from './kernel/store/compactor.ts';
 import { checkedRetention, type Retention } from './kernel/store/retention.ts';
+import type { HostOptions } from './kernel/host-options.ts';
 import { nodeActor } from './node/actor.ts';
 import { nodeRules } from './node/authority/rules.ts';
 import { LIVENESS, type LivenessLimits } from './node/liveness.ts';
@@ -72,10 +76,12 @@ function definitionsFor(
     VolumeSnapshot,
     VolumeSnapshotContent,
     VolumeSnapshotClass,
+    CustomResourceDefinition,
   ];
 }
 
-export interface StartHostOptions extends Omit<HostOptions, 'definitions' | 'networks'> {
+export interface StartHostOptions
+  extends Omit<HostOptions, 'definitions' | 'networks' | 'sharedRule' | 'hostedKind' | 'view' | 'prepare'> {
   /** Kinds of the embedder's own, beside Troupe's. */
   readonly definitions?: readonly ActorDefinition[];
   readonly liveness?: Partial<LivenessLimits>;
@@ -101,23 +107,38 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   const retention = checkedRetention(options.historyRetention);
   const opened = await openBuckets(options, { services: rangesToSettle(options.services) });
   const ranges = settledRanges(opened.settled, options.cluster, options.services);
+  const given = options.definitions ?? [];
   const definitions = [
     ...definitionsFor(ranges, { ...LIVENESS, ...options.liveness }),
-    ...(options.definitions ?? []),
+    ...given.filter(({ isHosted }) => !isHosted),
   ];
   const kernel = await Host.start(
-    { nodeRules, sharedRule: garbageCollection, ...options, definitions, networks: networksOf(ranges) },
+    {
+      nodeRules,
+      sharedRule: garbageCollection(),
+      prepare: registerCustomKinds,
+      ...options,
+      definitions,
+      networks: networksOf(ranges),
+    },
     opened,
   );
   const compactor = new Compactor(kernel, retention);
-  kernel.replaced.addEventListener('abort', () => compactor.stop());
+  kernel.stopped.addEventListener('abort', () => compactor.stop());
+  let kinds: KindHosts;
   try {
     await createFirst(kernel, ranges, pool);
+    kinds = await startKindHosts({
+      ...options,
+      definitions: given.filter(({ isHosted }) => isHosted),
+      view: kernel.view,
+    });
   } catch (error) {
     await kernel.stop();
     throw error;
   }
-  const stop = () => kernel.stop();
+  kernel.stopped.addEventListener('abort', kinds.crash);
+  const stop = () => kinds.stop().finally(() => kernel.stop());
   const crash = () => kernel.crash();
   return { kernel, stop, crash, [Symbol.asyncDispose]: stop };
 }

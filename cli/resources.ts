@@ -1,7 +1,8 @@
 // What `KIND[,KIND] [NAME…]` and `KIND/NAME…` on a command line mean, with kubectl's complaints.
+
 import { type Client, kindNamed } from '../messaging/client/index.ts';
 import { hasCode } from '../schemas/errors.ts';
-import { KINDS, type Kind } from '../schemas/kinds.ts';
+import { BUILT_IN, type Kind, type KindTable } from '../schemas/kinds.ts';
 import { errorText, UsageError } from './errors.ts';
 import type { Session } from './session.ts';
 
@@ -11,7 +12,27 @@ export interface Selection {
   readonly names: readonly string[];
 }
 
-export function selectionsOf(args: readonly string[], verb: string): Selection[] {
+/** The kinds that are needed to read `words`. The cluster is asked only when one of them is not built in. */
+export async function kindsFor(session: Session, words: readonly string[]): Promise<KindTable> {
+  const isBuiltIn = words.every((word) => word === '' || BUILT_IN.find(word));
+  return isBuiltIn ? BUILT_IN : (await session.client()).kinds.refresh();
+}
+
+/** As `selectionsOf`, with the cluster's custom kinds. */
+export async function discoverSelections(
+  session: Session,
+  args: readonly string[],
+  verb: string,
+): Promise<Selection[]> {
+  const typed = args.filter((arg) => arg.includes('/')).map((arg) => arg.split('/')[0]!);
+  return selectionsOf(
+    args,
+    verb,
+    await kindsFor(session, typed.length > 0 ? typed : (args[0] ?? '').split(',')),
+  );
+}
+
+export function selectionsOf(args: readonly string[], verb: string, table = BUILT_IN): Selection[] {
   const [first, ...rest] = args;
   if (first === undefined) {
     throw new UsageError(
@@ -20,7 +41,7 @@ export function selectionsOf(args: readonly string[], verb: string): Selection[]
     );
   }
   if (!args.some((arg) => arg.includes('/'))) {
-    return kindsOf(first).map((kind) => ({ kind, names: rest }));
+    return kindsOf(first, table).map((kind) => ({ kind, names: rest }));
   }
   const selections: { kind: Kind; names: string[] }[] = [];
   for (const arg of args) {
@@ -31,7 +52,7 @@ export function selectionsOf(args: readonly string[], verb: string): Selection[]
         'arguments in resource/name form must have a single resource and name, as in pod/web',
       );
     }
-    const kind = kindOfWord(word);
+    const kind = kindOfWord(word, table);
     const last = selections.at(-1);
     if (last?.kind === kind) last.names.push(name);
     else selections.push({ kind, names: [name] });
@@ -48,17 +69,18 @@ function mixedForms(verb: string): string {
   );
 }
 
-/** `pods,nodes`, or `all` for every kind of that category. */
-function kindsOf(words: string): Kind[] {
+/** `pods,nodes`, or a category such as `all`. */
+function kindsOf(words: string, table: KindTable): Kind[] {
   const kinds = words.split(',').flatMap((word) => {
-    return word === 'all' ? KINDS.filter(({ categories }) => categories.includes('all')) : [kindOfWord(word)];
+    const members = table.preferred.filter(({ categories }) => categories.includes(word));
+    return members.length > 0 ? members : [kindOfWord(word, table)];
   });
   return [...new Set(kinds)];
 }
 
-export function kindOfWord(word: string): Kind {
+export function kindOfWord(word: string, table = BUILT_IN): Kind {
   try {
-    return kindNamed(word);
+    return kindNamed(word, table);
   } catch (error) {
     if (hasCode(error, 'UNSUPPORTED')) throw new UsageError(error.message);
     throw error;

@@ -1,17 +1,20 @@
 // Which path is answered by what. A path names words, and those who answer read them; what no route knows is not
 // there.
+
 import createRouter from 'find-my-way';
+import type { Discovery } from '../messaging/client/discovery.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { KINDS } from '../schemas/kinds.ts';
+import { KINDS, type Kind } from '../schemas/kinds.ts';
 import type { Answer } from './answers.ts';
 import { groupDocument, groupsAnswer, resourcesDocument, versionDocument } from './discovery/documents.ts';
+import { resourcesFor } from './discovery/resources.ts';
 import { answerObjects } from './objects/answer.ts';
 import { answerMetrics } from './objects/metrics.ts';
 import { answerReview, REVIEWS } from './objects/reviews.ts';
 import { unserved, type Words } from './objects/target.ts';
 import type { WatchWorld } from './objects/watch.ts';
 import { openapiIndex, openapiOf } from './openapi/documents.ts';
-import { customResourceDefinitions, openapiV2 } from './openapi/unknown-kinds.ts';
+import { openapiV2 } from './openapi/unknown-kinds.ts';
 import type { Asked } from './request.ts';
 import { serveLogs } from './streams/index.ts';
 
@@ -28,30 +31,28 @@ export function routesOf(world: WatchWorld): Routes {
   const router = createRouter({ ignoreTrailingSlash: true, maxParamLength: LONGEST_WORD });
   const on = (methods: readonly (typeof METHODS)[number][], path: string, route: Route) =>
     router.on([...methods], path, () => {}, route);
-  let index: object | undefined;
   const found = (value: object | undefined) => {
     if (value) return { value };
     throw unserved();
   };
   for (const path of ['/healthz', '/livez', '/readyz']) on(['GET'], path, () => ({ text: 'ok' }));
   on(['GET'], '/version', () => ({ value: versionDocument() }));
-  on(['GET'], '/api', ({ headers }) => groupsAnswer(true, headers.accept));
-  on(['GET'], '/apis', ({ headers }) => groupsAnswer(false, headers.accept));
-  on(['GET'], '/apis/:group', (_asked, { group }) => found(groupDocument(group!)));
-  on(['GET'], '/api/:version', (_asked, { version }) => found(resourcesDocument(version!)));
-  on(['GET'], '/apis/:group/:version', (_asked, { group, version }) =>
-    found(resourcesDocument(`${group}/${version}`)),
+  const { kinds } = world.client;
+  const served = async () => resourcesFor((await kinds.refresh()).all);
+  const core = resourcesFor(KINDS);
+  on(['GET'], '/api', ({ headers }) => groupsAnswer(core, true, headers.accept));
+  on(['GET'], '/apis', async ({ headers }) => groupsAnswer(await served(), false, headers.accept));
+  on(['GET'], '/apis/:group', async (_asked, { group }) => found(groupDocument(await served(), group!)));
+  on(['GET'], '/api/:version', (_asked, { version }) => found(resourcesDocument(core, version!)));
+  on(['GET'], '/apis/:group/:version', async (_asked, { group, version }) =>
+    found(resourcesDocument(await served(), `${group}/${version}`)),
   );
-  on(['GET'], '/openapi/v3', () => {
-    index ??= openapiIndex(KINDS);
-    return { value: index };
-  });
-  on(['GET'], '/openapi/v3/api/:version', ({ query }, { version }) => documentAnswer(version!, query));
+  on(['GET'], '/openapi/v3', async () => ({ value: openapiIndex(KINDS, await discovered(kinds)) }));
+  on(['GET'], '/openapi/v3/api/:version', ({ query }, { version }) => documentAnswer(kinds, version!, query));
   on(['GET'], '/openapi/v3/apis/:group/:version', ({ query }, { group, version }) =>
-    documentAnswer(`${group}/${version}`, query),
+    documentAnswer(kinds, `${group}/${version}`, query),
   );
   on(['GET'], '/openapi/v2', ({ headers }) => openapiV2(headers.accept));
-  on(['GET'], '/apis/apiextensions.k8s.io/v1/customresourcedefinitions', customResourceDefinitions);
   const objects: Route = (asked, words) => answerObjects(world, asked, words);
   for (const base of ['/api/:version', '/apis/:group/:version']) {
     for (const path of pathsBelow(base)) on(METHODS, path, objects);
@@ -82,9 +83,19 @@ export function routesOf(world: WatchWorld): Routes {
   };
 }
 
+async function discovered(kinds: Discovery): Promise<Kind[]> {
+  return (await kinds.refresh()).all.filter((kind) => !KINDS.includes(kind));
+}
+
 /** Its address changes with its content, so that clients may keep it. */
-function documentAnswer(groupVersion: string, query: URLSearchParams): Answer {
-  const value = openapiOf(groupVersion, KINDS);
+async function documentAnswer(
+  kinds: Discovery,
+  groupVersion: string,
+  query: URLSearchParams,
+): Promise<Answer> {
+  const custom = (await discovered(kinds)).filter(({ apiVersion }) => apiVersion === groupVersion);
+  const described = await Promise.all(custom.map((kind) => kinds.withSchema(kind)));
+  const value = openapiOf(groupVersion, KINDS, described.flat());
   if (!value) throw unserved();
   const headers = query.has('hash') ? { 'Cache-Control': 'public, max-age=31536000, immutable' } : undefined;
   return { value, headers };

@@ -127,6 +127,15 @@ export function subjectsOf(cluster: string) {
     hostBeats: `${root}.beat.host.*`,
     /** Where a host answers as long as its connection stands. */
     hostHere: (host: string) => `${root}.beat.host.${toToken(host)}.here`,
+    /** For a kind that users' services host. Its shards are numbered `k0`, `k1`, … */
+    hosted: (plural: string) => ({
+      mailbox: (shard: number, id: ActorId) => `${root}.mail.k${shard}.${path(id)}`,
+      mailShard: (shard: number) => `${root}.mail.k${shard}.${plural}.>`,
+      ping: `${root}.beat.kind.${plural}`,
+      hostBeat: (host: string) => `${root}.beat.kind.${plural}.${toToken(host)}`,
+      hostBeats: `${root}.beat.kind.${plural}.*`,
+      hostHere: (host: string) => `${root}.beat.kind.${plural}.${toToken(host)}.here`,
+    }),
     join: (token: string) => `${root}.join.${toToken(token)}`,
     joins: `${root}.join.*`,
     trust: (verb: string) => `${root}.trust.${verb}`,
@@ -200,7 +209,13 @@ export function parseMail(subject: string): MailAddress {
   if (family !== 'mail' || !shard || !plural || !namespace || !name || more.length > 0) {
     throw new TroupeError('BAD_REQUEST', `subject "${subject}" does not have the form ${SUBJECTS.mail.form}`);
   }
-  return { ...by, shard: Number(shard), plural, namespace: fromToken(namespace), name: fromToken(name) };
+  return {
+    ...by,
+    shard: Number(shard.replace('k', '')),
+    plural,
+    namespace: fromToken(namespace),
+    name: fromToken(name),
+  };
 }
 
 /** Reads `…from.<node>.fact.<plural>.<namespace>.<name>.<fact>`. */

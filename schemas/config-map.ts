@@ -1,6 +1,8 @@
 // The kind ConfigMap: values by key that pods take as environment or files. What ConfigMaps and Secrets have in common,
 // the rules for keys and sizes and what `immutable` forbids, is here too.
+
 import { base64, bytesOfBase64 } from './base64.ts';
+import { CONFIG_MAP } from './columns/core.ts';
 import type { Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
@@ -38,6 +40,8 @@ export const configMapKind: Kind = {
   shortNames: ['cm'],
   namespaced: true,
   categories: [],
+  columns: CONFIG_MAP,
+  status: 'none',
   codec: meta(configMap, 'Settings that pods get as files or as variables.'),
   rules: checkConfigMap,
   updateRules: (before, after, findings) => checkImmutable(before, after, ['data', 'binaryData'], findings),

@@ -1,5 +1,7 @@
 // The kind PodDisruptionBudget, policy/v1: how many of the pods it selects have to stay when others are asked to leave.
+
 import type * as t from 'io-ts';
+import { BUDGET } from './columns/core.ts';
 import type { Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
@@ -59,6 +61,7 @@ export const disruptionBudgetKind: Kind = {
   shortNames: ['pdb'],
   namespaced: true,
   categories: [],
+  columns: BUDGET,
   codec: meta(
     objectOf('PodDisruptionBudget', 'policy/v1', budgetSpec, budgetStatus),
     'Limits how many of the selected pods can be evicted at a time.',

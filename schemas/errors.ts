@@ -67,6 +67,12 @@ export const ERRORS = {
     retry: false,
     about: 'the actor was quarantined after repeated failures',
   },
+  NO_HOST: {
+    reason: 'ServiceUnavailable',
+    http: 503,
+    retry: true,
+    about: 'no running service hosts this kind; its objects can be read but not changed',
+  },
   UNSERVED: {
     reason: 'Conflict',
     http: 409,

@@ -1,6 +1,8 @@
 // The kind Event of v1: something that happened to an object, as `describe` shows it. Not to be confused with
 // the events of machines.
+
 import type * as t from 'io-ts';
+import { EVENT } from './columns/events.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
 import { type KubeObject, objectMeta } from './object.ts';
@@ -43,6 +45,8 @@ export const eventKind: Kind = {
   shortNames: ['ev'],
   namespaced: true,
   categories: [],
+  columns: EVENT,
+  status: 'none',
   selectableFields: [
     'involvedObject.kind',
     'involvedObject.namespace',

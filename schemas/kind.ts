@@ -1,5 +1,8 @@
 // What is known about a kind of object. A kind is data: adding one means writing one such value and putting
 // it into the table in kinds.ts.
+import type { Column } from './columns/column.ts';
+import type { JsonSchema } from './custom/json-schema.ts';
+import type { PrinterColumn } from './custom/printer-columns.ts';
 import type { Findings } from './findings.ts';
 import type { KubeObject } from './object.ts';
 import type { Shape } from './shape.ts';
@@ -7,13 +10,29 @@ import type { Shape } from './shape.ts';
 export interface Kind {
   readonly kind: string;
   readonly apiVersion: string;
+  /** Names the kind in keys and subjects. For a custom kind it includes the group: `orders_example_dev`. */
   readonly plural: string;
+  /** The plural in HTTP paths and on the command line, where it differs: `orders`. */
+  readonly resource?: string;
   readonly singular: string;
   readonly shortNames: readonly string[];
   readonly namespaced: boolean;
   /** `all` puts the kind into `get all`. */
   readonly categories: readonly string[];
   readonly codec: Shape<any>;
+  /** The columns of `get`. Default: `printerColumns`, or name and age. */
+  readonly columns?: readonly Column[];
+  readonly printerColumns?: readonly PrinterColumn[];
+  /** Default: a read-only subresource. `inline`: an ordinary field, written with the rest of the object. */
+  readonly status?: 'none' | 'writable' | 'inline';
+  /** Present when the kind has the scale subresource. */
+  readonly scale?: ScalePaths;
+  /** Of a custom kind: its served versions, its schema, and the revision of its definition. */
+  readonly versions?: readonly Kind[];
+  readonly jsonSchema?: JsonSchema;
+  readonly revision?: number;
+  /** Returned with every write, for a deprecated version. */
+  readonly warning?: string;
   /** Fields of `--field-selector`, besides metadata.name and metadata.namespace. */
   readonly selectableFields?: readonly string[];
   /** What names of this kind must be; a DNS subdomain when absent. */
@@ -28,6 +47,32 @@ export interface Kind {
   readonly redact?: (object: KubeObject) => KubeObject;
   /** Reports changes that are not allowed. */
   readonly updateRules?: (before: any, after: any, findings: Findings) => void;
+}
+
+export interface ScalePaths {
+  readonly specReplicasPath: string;
+  readonly statusReplicasPath: string;
+  readonly labelSelectorPath?: string;
+}
+
+export const REPLICAS: ScalePaths = {
+  specReplicasPath: '.spec.replicas',
+  statusReplicasPath: '.status.replicas',
+  labelSelectorPath: '.spec.selector',
+};
+
+/** Empty for the core group. */
+export function groupOf({ apiVersion }: Pick<Kind, 'apiVersion'>): string {
+  return apiVersion.slice(0, Math.max(0, apiVersion.indexOf('/')));
+}
+
+export function resourceOf({ resource, plural }: Kind): string {
+  return resource ?? plural;
+}
+
+/** The object in a version of its kind. Versions differ only in `apiVersion`, as with the conversion strategy None. */
+export function inVersion(object: KubeObject, { apiVersion }: Kind): KubeObject {
+  return object.apiVersion === apiVersion ? object : { ...object, apiVersion };
 }
 
 export type { KubeObject };

@@ -1,9 +1,11 @@
 // The table of kinds, and finding a kind by the words users and objects have for it.
 
 import { configMapKind } from './config-map.ts';
+import { definitionKind } from './custom/definition.ts';
 import { disruptionBudgetKind } from './disruption-budget.ts';
 import { eventKind } from './event.ts';
 import type { Kind } from './kind.ts';
+import { groupOf, resourceOf } from './kind.ts';
 import { namespaceKind } from './namespace.ts';
 import { nodeKind } from './node.ts';
 import type { KubeObject } from './object.ts';
@@ -54,14 +56,47 @@ export const KINDS: readonly Kind[] = [
   snapshotKind,
   snapshotContentKind,
   snapshotClassKind,
+  definitionKind,
 ];
 
-const BY_WORD = new Map<string, Kind>();
-const BY_TYPE = new Map<string, Kind>();
-for (const kind of KINDS) {
-  BY_TYPE.set(`${kind.apiVersion}/${kind.kind}`, kind);
-  for (const word of wordsOf(kind)) if (!BY_WORD.has(word)) BY_WORD.set(word, kind);
+/** Where a word is ambiguous, the kind that is listed first wins. */
+export class KindTable {
+  readonly all: readonly Kind[];
+  readonly #byWord = new Map<string, Kind>();
+  readonly #byType = new Map<string, Kind>();
+  readonly #byPath = new Map<string, Kind>();
+
+  constructor(kinds: readonly Kind[]) {
+    this.all = kinds;
+    for (const kind of kinds) {
+      this.#byType.set(`${kind.apiVersion}/${kind.kind}`, kind);
+      this.#byPath.set(`${kind.apiVersion}/${resourceOf(kind)}`, kind);
+      for (const word of wordsOf(kind)) if (!this.#byWord.has(word)) this.#byWord.set(word, kind);
+    }
+  }
+
+  /** Each kind once, in its preferred version. */
+  get preferred(): Kind[] {
+    return this.all.filter(
+      (kind) => !kind.resource || this.find(`${kind.resource}.${groupOf(kind)}`) === kind,
+    );
+  }
+
+  find(word: string): Kind | undefined {
+    return this.#byWord.get(word.toLowerCase());
+  }
+
+  of(object: Pick<KubeObject, 'apiVersion' | 'kind'>): Kind | undefined {
+    return this.#byType.get(`${object.apiVersion}/${object.kind}`);
+  }
+
+  /** The kind that is served at `/apis/<groupVersion>/…/<resource>`. */
+  at(groupVersion: string, resource: string): Kind | undefined {
+    return this.#byPath.get(`${groupVersion}/${resource}`);
+  }
 }
+
+export const BUILT_IN = new KindTable(KINDS);
 
 /**
  * `pods`, `pod`, `po`, each alone and with group or version: `pods.v1`, `deployments.apps`,
@@ -75,16 +110,16 @@ function wordsOf(kind: Kind): string[] {
     group ? `.${group}` : `.${version}.`,
     group ? `.${version}.${group}` : '',
   ];
-  const names = [kind.plural, kind.singular, ...kind.shortNames, kind.kind.toLowerCase()];
+  const names = [kind.plural, resourceOf(kind), kind.singular, ...kind.shortNames, kind.kind.toLowerCase()];
   return suffixes.flatMap((suffix) => names.map((name) => `${name}${suffix}`));
 }
 
 /** The kind a user means by `po`, `pod`, `pods`, `Pod` or `pods.v1`. */
 export function findKind(word: string): Kind | undefined {
-  return BY_WORD.get(word.toLowerCase());
+  return BUILT_IN.find(word);
 }
 
 /** The kind of an object, by its apiVersion and kind. */
 export function kindOf(object: Pick<KubeObject, 'apiVersion' | 'kind'>): Kind | undefined {
-  return BY_TYPE.get(`${object.apiVersion}/${object.kind}`);
+  return BUILT_IN.of(object);
 }

@@ -1,5 +1,7 @@
 // The kind Namespace.
+
 import type * as t from 'io-ts';
+import { NAMESPACE } from './columns/core.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
 import { labelErrors } from './names.ts';
@@ -38,6 +40,7 @@ export const namespaceKind: Kind = {
   shortNames: ['ns'],
   namespaced: false,
   categories: [],
+  columns: NAMESPACE,
   nameErrors: labelErrors,
   selectableFields: ['status.phase'],
   codec: meta(

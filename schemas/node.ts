@@ -1,5 +1,7 @@
 // The kind Node.
+
 import type * as t from 'io-ts';
+import { NODE } from './columns/core.ts';
 import type { Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
@@ -116,6 +118,7 @@ export const nodeKind: Kind = {
   shortNames: ['no'],
   namespaced: false,
   categories: [],
+  columns: NODE,
   selectableFields: ['spec.unschedulable'],
   codec: meta(objectOf('Node', 'v1', nodeSpec, nodeStatus), 'A machine that runs pods.'),
   rules: checkNode,

@@ -1,5 +1,6 @@
 // The kind PriorityClass, scheduling.k8s.io/v1: a rank for pods by name, and what the ranks of every cluster
 // are.
+import { PRIORITY_CLASS } from './columns/core.ts';
 import type { Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
@@ -61,6 +62,8 @@ export const priorityClassKind: Kind = {
   shortNames: ['pc'],
   namespaced: false,
   categories: [],
+  columns: PRIORITY_CLASS,
+  status: 'none',
   codec: meta(
     priorityClass,
     'A named pod priority. When resources are short, pods with higher priority run first.',

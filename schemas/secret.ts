@@ -1,6 +1,8 @@
 // The kind Secret: values by key that only those may see who are given them. Its values are quoted nowhere: not in
 // errors, notes or letters (`confidential`, `redact`). `stringData` is folded into `data` on every write.
+
 import { base64, bytesOfBase64, fromBase64, toBase64 } from './base64.ts';
+import { SECRET } from './columns/core.ts';
 import { checkImmutable, checkKey, MAX_CONFIG_BYTES } from './config-map.ts';
 import { type Findings, REDACTED } from './findings.ts';
 import type { Kind } from './kind.ts';
@@ -52,6 +54,8 @@ export const secretKind: Kind = {
   shortNames: [],
   namespaced: true,
   categories: [],
+  columns: SECRET,
+  status: 'none',
   codec: meta(secret, 'Settings that are not for everybody to read, such as passwords.'),
   selectableFields: ['type'],
   confidential: ['data', 'stringData', 'metadata.annotations'],

@@ -47,6 +47,7 @@ export function validate(
   found.rules?.(complete, findings);
   if (!findings.clean) return E.left(invalid(found, nameOf(complete), findings.inOrder()));
   const warnings = findings.unknown.map((field) => `unknown field ${quote(field)}`);
+  if (found.warning) warnings.push(found.warning);
   return E.right({ object: complete, warnings });
 }
 

@@ -184,12 +184,11 @@ class GarbageCollector {
   }
 }
 
-const collector = readModel((host, notify) => new GarbageCollector(host, notify));
-
-export const garbageCollection: SharedRule = {
-  source: collector.source,
-  verbFor: (entry, view) => collector.of(view).verbFor(entry),
-};
+/** One for each host, since hosts can share a view. */
+export function garbageCollection(): SharedRule {
+  const collector = readModel((host, notify) => new GarbageCollector(host, notify));
+  return { source: collector.source, verbFor: (entry, view) => collector.of(view).verbFor(entry) };
+}
 
 function groupKindOf({ apiVersion, kind }: Pick<Kind, 'apiVersion' | 'kind'>): string {
   return `${apiVersion.slice(0, apiVersion.indexOf('/') + 1)}${kind}`;

@@ -5,7 +5,7 @@
 import type * as t from 'io-ts';
 import { assign, cancel, enqueueActions, raise, setup } from 'xstate';
 import type { KubeObject } from '../../schemas/object.ts';
-import { sameJson } from '../kernel/merge.ts';
+import { sameJson } from '../../schemas/same-json.ts';
 import { type BudgetContext, DISRUPTION_MS, stillDisrupted, sumsOf, verdictOn } from './budget.ts';
 import type { BudgetClaim, BudgetCounted, BudgetEvent } from './events.ts';
 

@@ -28,22 +28,16 @@ import type { ActivationHost } from './activation-host.ts';
 import { admissionOf } from './admission.ts';
 import { checkFormer, isPartOf } from './carried-out.ts';
 import { claimedFor } from './claims.ts';
-import {
-  announcement,
-  DEADLINE,
-  type Decision,
-  decide,
-  type Given,
-  type Loaded,
-  quarantined,
-} from './decide.ts';
+import { announcement, DEADLINE, type Decision, decide, type Given, type Loaded } from './decide.ts';
 import { type ActorDefinition, type ActorLimits, tellable } from './definition.ts';
 import { RECONCILE } from './dispatch/observation.ts';
 import { Reconciler } from './dispatch/reconciler.ts';
 import { Fences } from './fences.ts';
 import { HeldRecord } from './held-record.ts';
 import { type Mail, Mailbox } from './mailbox.ts';
+import { quarantined } from './quarantine.ts';
 import { type ActorRecord, present, stateOf } from './record.ts';
+import { moved, unstored } from './retry-errors.ts';
 import { checkObjectSize } from './sizes.ts';
 import type { Stepper } from './step.ts';
 import { Supervision } from './supervision.ts';
@@ -306,9 +300,10 @@ export class Activation {
     const { record, revision } = this.held.now!;
     if (replyWasLost) this.resumeEffects(record, revision);
     const result = mail.event.type === 'object.create' ? 'created' : 'configured';
-    const value = mail.event.type.startsWith('object.')
-      ? present(record.object, revision)
-      : (this.definition.answer?.(mail.event, record, record.actor.context) ?? { accepted: true });
+    const value =
+      this.definition.isHosted || mail.event.type.startsWith('object.')
+        ? present(record.object, revision)
+        : (this.definition.answer?.(mail.event, record, record.actor.context) ?? { accepted: true });
     mail.answer({ ok: true, value, headers: { [HEADER.result]: result } });
   }
 
@@ -343,17 +338,4 @@ export class Activation {
     this.host.committed(this, record, written);
     this.host.quarantined(this, record, mail, error);
   }
-}
-
-/**
- * Others write it all the time; or a leader that has lost the other servers keeps refusing what comes after a write
- * that it cannot complete. Neither is a conflict for who asked: it is asked again, here or where it has moved.
- */
-function unstored(key: string, cause: unknown, isUnsure: boolean): TroupeError {
-  const text = `"${key}" cannot be stored for the moment: ${asTroupeError(cause).message}`;
-  return new TroupeError(isUnsure ? 'TIMEOUT' : 'UNAVAILABLE', text, { cause });
-}
-
-function moved(key: string): TroupeError {
-  return new TroupeError('UNAVAILABLE', `"${key}" has moved to another host`);
 }

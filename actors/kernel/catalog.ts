@@ -3,6 +3,7 @@
 
 import { type ActorId, keyOf, shardOf } from '../../messaging/identity.ts';
 import type { Clock, Timer } from '../../messaging/ports.ts';
+import { isCustomPlural } from '../../schemas/custom/custom-kind.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { Activation } from './activation.ts';
 import type { ActivationHost } from './activation-host.ts';
@@ -46,7 +47,11 @@ export class Catalog {
 
   private register(definition: ActorDefinition): void {
     const limits = { ...DEFAULT_LIMITS, ...definition.limits };
-    this.kinds.set(definition.kind.plural, { definition, stepper: new Stepper(definition.machine), limits });
+    this.kinds.set(definition.kind.plural, {
+      definition,
+      stepper: new Stepper(definition.machine, definition.checkStep),
+      limits,
+    });
   }
 
   get size(): number {
@@ -69,7 +74,8 @@ export class Catalog {
     const kind = this.kinds.get(id.plural);
     if (!kind) {
       const message = `the server doesn't have a resource type "${id.plural}"`;
-      throw new TroupeError('UNSUPPORTED', message);
+      // The view of this host may not show a new CustomResourceDefinition yet, so the sender retries.
+      throw new TroupeError(isCustomPlural(id.plural) ? 'UNAVAILABLE' : 'UNSUPPORTED', message);
     }
     const activation = new Activation(id, kind.definition, kind.stepper, kind.limits, this.host);
     this.activations.set(key, activation);

@@ -8,13 +8,14 @@ import type { ActorId } from '../../messaging/identity.ts';
 import type { Headers } from '../../messaging/ports.ts';
 import { deleteOptionsOf, isDryRun } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { inVersion } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { sameJson } from '../../schemas/same-json.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { Admitted } from './admission.ts';
 import type { ActorDefinition } from './definition.ts';
 import { RECONCILE } from './dispatch/observation.ts';
 import type { Mail } from './mailbox.ts';
-import { sameJson } from './merge.ts';
 import { type ActorRecord, type ActorState, fencesAfter, requestsAfter, stateOf } from './record.ts';
 import { deadlinesHere, isAhead } from './set-clocks.ts';
 import type { Effect, State, Step, Stepper } from './step.ts';
@@ -102,14 +103,34 @@ export function decide(mail: Mail, loaded: Loaded | undefined, context: DecideCo
   if (held) throw new TroupeError('QUARANTINED', `the actor is held since ${held.since}: ${held.message}`);
   if (mail.event.type === WAKE) return nothing(undefined);
   if (mail.event.type === DEADLINE) return decideDeadline(mail, loaded, context);
-  const internal = mail.isObserved || KERNEL_EVENTS.has(mail.event.type);
+  const { isHosted } = context.definition;
+  if (mail.isObserved && mail.event.digest && mail.event.digest === loaded.record.actor.observed)
+    return nothing(undefined);
+  // Only the result of the actor's own effect names a uid.
+  const internal =
+    mail.isObserved || (isHosted && mail.uid !== undefined) || KERNEL_EVENTS.has(mail.event.type);
   const event = internal ? mail.event : context.definition.decodeEvent(mail.event);
   const state = stateOf(loaded.record);
   const step = context.stepper.step(state, { ...event, at: context.nowMs });
+  if (isHosted) return userDecision(loaded.record, step, mail, context);
   if (mail.isObserved && isSameState(state, step)) return { ...nothing(undefined), effects: step.effects };
   const value = context.definition.answer?.(event, loaded.record, step.context) ?? { accepted: step.changed };
   if (!step.changed) return nothing(value);
   return { ...settle(loaded.record, step, mail, context), object: undefined, value };
+}
+
+/** A user's actor answers each event with its object. */
+function userDecision(before: ActorRecord, step: Step, mail: Mail, context: DecideContext): Decision {
+  if (step.changed)
+    return { ...settle(before, step, mail, context), headers: { [HEADER.result]: 'configured' } };
+  if (mail.options?.mustHandle) {
+    const { kind, metadata } = before.object;
+    throw new TroupeError(
+      'CONFLICT',
+      `${kind} "${metadata.name}" does not handle "${mail.event.type}" in state ${JSON.stringify(step.value)}`,
+    );
+  }
+  return { ...nothing(undefined), object: before.object, headers: { [HEADER.result]: 'unchanged' } };
 }
 
 /** A commit triggers the next reconcile, so a reconcile that changes nothing must not commit. */
@@ -157,19 +178,22 @@ function end(object: KubeObject, before: ActorRecord, mail: Mail): Decision {
 
 /** What a request does to the object. A request that trips it is refused: only the machine's faults are the actor's. */
 function outcomeOf(verb: Verb, mail: Mail, loaded: Loaded | undefined, context: DecideContext): VerbOutcome {
+  const stored = context.definition.kind;
+  const kind = stored.versions?.find(({ apiVersion }) => apiVersion === mail.options?.version) ?? stored;
   try {
-    return performVerb(
+    const outcome = performVerb(
       { verb, body: mail.event.body, options: (mail.options ?? {}) as VerbRequest['options'] },
       {
         id: context.id,
-        definition: context.definition,
-        current: loaded && { object: loaded.record.object, revision: loaded.revision },
+        definition: kind === stored ? context.definition : { ...context.definition, kind },
+        current: loaded && { object: inVersion(loaded.record.object, kind), revision: loaded.revision },
         now: timestamp(context.nowMs),
         nowMs: context.nowMs,
         uid: loaded ? '' : context.newUid(),
         admitted: context.admitted,
       },
     );
+    return { ...outcome, object: inVersion(outcome.object, stored) };
   } catch (error) {
     throw asTroupeError(error);
   }
@@ -247,6 +271,7 @@ function settle(before: ActorRecord | undefined, step: Step, mail: Mail, context
   const status = context.definition.status?.({ value: step.value, context: step.context }) ?? given.status;
   const object = status === undefined ? given : { ...given, status };
   const finalizers = object.metadata.finalizers?.length ?? 0;
+  const { isHosted } = context.definition;
   const record: ActorRecord = {
     object,
     actor: {
@@ -255,44 +280,42 @@ function settle(before: ActorRecord | undefined, step: Step, mail: Mail, context
       deadlines,
       ...(Object.keys(deadlines).length > 0 && { storedAt: context.nowMs }),
       settled: step.settled,
+      ...(isHosted && userState(before, step, mail)),
       createdBy: before?.actor.createdBy ?? mail.id,
       applied: mail.id,
-      ...remembered(before?.actor, mail),
+      ...remembered(before?.actor, mail, isHosted && mail.from !== undefined && !mail.isObserved),
     },
   };
-  const remove = step.done && finalizers === 0 && before !== undefined;
+  // A user's object outlives a final state, and needs none to be deleted.
+  const isDeleted = object.metadata.deletionTimestamp !== undefined;
+  const isOver = isHosted ? isDeleted && (step.done || !record.actor.isCleaningUp) : step.done;
+  const remove = isOver && finalizers === 0 && before !== undefined;
   const fact = remove ? 'deleted' : undefined;
   return { record, remove, fact, effects: step.effects, object, value: undefined };
 }
 
+function userState(
+  before: ActorRecord | undefined,
+  step: Step,
+  { event, isObserved }: Mail,
+): Partial<ActorState> {
+  const isSame = sameJson(before?.actor.value, step.value);
+  const observed = isObserved ? event.digest : isSame ? before?.actor.observed : undefined;
+  return {
+    observed,
+    isCleaningUp: (event.type === 'object.delete' && !isSame) || before?.actor.isCleaningUp,
+  };
+}
+
 /** What a record keeps of the messages it came from, so that late and repeated ones are known. */
-function remembered(before: ActorState | undefined, mail: Mail): Pick<ActorState, 'requests' | 'fences'> {
+function remembered(
+  before: ActorState | undefined,
+  mail: Mail,
+  isRequest = false,
+): Pick<ActorState, 'requests' | 'fences'> {
   const { from, fence } = mail;
-  const requests = isVerb(mail.event) ? requestsAfter(before, mail.id) : before?.requests;
+  const requests = isVerb(mail.event) || isRequest ? requestsAfter(before, mail.id) : before?.requests;
   const isFenced = from !== undefined && fence !== undefined;
   const fences = isFenced ? fencesAfter(before, from, fence) : before?.fences;
   return { ...(requests && { requests }), ...(fences && { fences }) };
-}
-
-/** The record of an actor that is held: state kept, the reason beside it and among the object's conditions. */
-export function quarantined(record: ActorRecord, mail: Mail, message: string, nowMs: number): ActorRecord {
-  const since = timestamp(nowMs);
-  const status = (record.object.status ?? {}) as { conditions?: { type: string }[] };
-  const condition = {
-    type: 'Quarantined',
-    status: 'True',
-    reason: 'StepFailed',
-    message: `${mail.event.type}: ${message}`,
-    lastTransitionTime: since,
-  };
-  const conditions = [...(status.conditions ?? []).filter(({ type }) => type !== 'Quarantined'), condition];
-  return {
-    object: { ...record.object, status: { ...status, conditions } },
-    actor: {
-      ...record.actor,
-      deadlines: {},
-      applied: mail.id,
-      quarantine: { since, event: mail.event.type, message },
-    },
-  };
 }

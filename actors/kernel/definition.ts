@@ -4,6 +4,7 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { ActorId } from '../../messaging/identity.ts';
 import type { World } from '../../messaging/ports.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Admission } from './admission.ts';
@@ -14,7 +15,7 @@ import type { Host } from './host.ts';
 import type { KernelLimits } from './limits.ts';
 import type { ActorRecord } from './record.ts';
 import type { Sender } from './router.ts';
-import type { State } from './step.ts';
+import type { CheckStep, State } from './step.ts';
 import type { RecordUpgrade } from './versions.ts';
 import type { Seen, View } from './view.ts';
 
@@ -131,6 +132,13 @@ export interface ActorDefinition {
   readonly checkDelete?: (object: KubeObject) => void;
   /** Verbs of the door that this kind has beside those of all. */
   readonly verbs?: Readonly<Record<string, OwnVerb>>;
+  /** A user's kind: its actors run in the services that host it, and `crd` publishes it to the cluster. */
+  readonly isHosted?: boolean;
+  /** Throws when a step cannot be stored or performed. */
+  readonly checkStep?: CheckStep;
+  readonly crd?: KubeObject<any, any>;
+  /** Its CustomResourceDefinition is being deleted, so no object may be created. */
+  readonly isTerminating?: boolean;
   readonly limits?: Partial<ActorLimits>;
   /** How records of former versions become records of this one: the first leads from version 1 to 2. */
   readonly upgrades?: readonly RecordUpgrade[];
@@ -143,7 +151,11 @@ export function tellable({ kind }: ActorDefinition, error: unknown): Error {
   return new Error(`${fault.name} (its text is withheld: it may quote a ${kind.kind})`);
 }
 
-/** Ties the parts of an actor together. */
+/** The low-level form of a definition, which every host of the cluster must be given. Prefer `defineKind`. */
 export function defineActor(definition: ActorDefinition): ActorDefinition {
-  return definition;
+  if (typeof definition.kind.codec?.read === 'function') return definition;
+  throw new TroupeError(
+    'INVALID',
+    `${definition.kind.kind}: to use a plain io-ts codec, call defineKind({ spec })`,
+  );
 }

@@ -12,28 +12,28 @@ import {
   respondError,
   statusOf,
 } from '../../messaging/envelope.ts';
-import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import type { Bucket, Headers, Message, Subscription } from '../../messaging/ports.ts';
 import { type ApiAddress, parseApi } from '../../messaging/subjects.ts';
-import { checkedOptions, deleteOptionsOf } from '../../messaging/verb-options.ts';
+import { checkedOptions } from '../../messaging/verb-options.ts';
+import { definitionKind } from '../../schemas/custom/definition.ts';
+import { DISCOVERY } from '../../schemas/discovery.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { eventKind } from '../../schemas/event.ts';
+import { inVersion } from '../../schemas/kind.ts';
 import type { Kind } from '../../schemas/kinds.ts';
+import type { KubeObject } from '../../schemas/object.ts';
 import { VERSION } from '../../schemas/version.ts';
-import type { Done } from './asking.ts';
 import type { Host } from './host.ts';
-import { respond } from './letters.ts';
 import { criteriaOf } from './listing.ts';
-import { named } from './naming.ts';
 import { writeNodeEvent } from './node-events.ts';
 import type { NodeRules } from './node-rules.ts';
 import { Reads, type Reply } from './reads.ts';
-import { decodeRecord } from './record.ts';
+import { discover, servedKind, unknownKind } from './registry/discovery.ts';
 import { apiOptionsOf, idOf, numberOf, type Options } from './requests.ts';
 import { checkKindSize } from './sizes.ts';
 import { streamOrder } from './streams.ts';
 import { usageReply } from './usage.ts';
-import { checkDepth, notFound, VERBS } from './verbs.ts';
+import { checkDepth, VERBS } from './verbs.ts';
+import { EVENT_VERBS, write } from './writes.ts';
 
 export interface DoorOptions {
   readonly host: Host;
@@ -67,7 +67,7 @@ export class Door {
 
   async open(): Promise<void> {
     const { host } = this.options;
-    const verbs = [...VERBS, ...READS, ...this.own];
+    const verbs = [...VERBS, ...READS, ...this.own, ...EVENT_VERBS];
     this.service = await host.world.bus.serve(
       {
         name: `troupe-${host.cluster}`,
@@ -141,8 +141,15 @@ export class Door {
     }
   }
 
-  private async answer(address: ApiAddress, message: Message): Promise<Reply | undefined> {
-    const kind = this.kindOf(address);
+  private async answer(given: ApiAddress, message: Message): Promise<Reply | undefined> {
+    const { host } = this.options;
+    // The view may not show a new CustomResourceDefinition yet.
+    if (!servedKind(host.registry, given.plural)) await this.reads.caughtUp(definitionKind, 0);
+    if (given.plural === DISCOVERY && given.verb === 'get' && given.node === undefined) {
+      return { value: discover(host.registry, given.name) };
+    }
+    const kind = this.kindOf(given);
+    const address = { ...given, plural: kind.plural };
     const options = apiOptionsOf(address.verb, message);
     const { node } = address;
     if (node !== undefined) {
@@ -156,8 +163,10 @@ export class Door {
       }
     }
     switch (address.verb) {
-      case 'get':
-        return this.reads.get(address, options);
+      case 'get': {
+        const reply = await this.reads.get(address, options);
+        return { ...reply, value: inVersion(reply.value as KubeObject, kind) };
+      }
       case 'list':
         return this.reads.list(kind, criteriaOf(kind, address.namespace, options), options);
       case 'watch': {
@@ -175,14 +184,14 @@ export class Door {
         return usageReply(this.options.host, kind, address, options);
       default:
         if (this.own.has(address.verb)) return this.performOwn(address, message, options);
-        await this.write(kind, address, message, options);
+        await write(host, { kind, address, message, options });
         return undefined;
     }
   }
 
   private kindOf({ plural, namespace, name, verb }: ApiAddress): Kind {
-    const kind = plural === eventKind.plural ? eventKind : this.options.host.registry.get(plural)?.kind;
-    if (!kind) throw new TroupeError('UNSUPPORTED', `the server doesn't have a resource type "${plural}"`);
+    const kind = servedKind(this.options.host.registry, plural);
+    if (!kind) throw unknownKind(plural);
     if (!kind.namespaced && namespace !== '') {
       throw new TroupeError('BAD_REQUEST', `${plural} are not namespaced: the namespace must be "_"`);
     }
@@ -207,70 +216,6 @@ export class Door {
     const body = decode(message.data);
     checkDepth(body);
     return { value: await perform(id, body, host, { id: idOf(message.headers), options }) };
-  }
-
-  private async write(
-    kind: Kind,
-    address: ApiAddress,
-    message: Message,
-    options: Record<string, unknown>,
-  ): Promise<void> {
-    const { host } = this.options;
-    if (!host.registry.get(kind.plural)) {
-      throw new TroupeError('UNSUPPORTED', `${kind.plural} cannot be written through the API`);
-    }
-    // Paused or cut off until now: what came meanwhile was asked of others, too, and may have been undone since.
-    if (!host.isHeard) throw new TroupeError('UNAVAILABLE', `host "${host.name}" was away: ask again`);
-    const { verb, plural, namespace } = address;
-    checkKindSize(address, message.data.length);
-    const given = decode(message.data);
-    checkDepth(given);
-    // A host of an older release, which may own the object, reads dryRun from the options only.
-    const deletion = verb === 'delete' ? { dryRun: deleteOptionsOf(given, options).dryRun } : {};
-    const id = idOf(message.headers);
-    const { name, body } = named(verb, address, given, id, (length) => host.world.random.token(length));
-    const makes = verb === 'create' || verb === 'apply';
-    if (kind.namespaced && makes) await this.checkNamespace({ plural, namespace, name });
-    await host.ask(
-      { plural, namespace, name },
-      { type: `object.${verb}`, body },
-      {
-        from: address.node === undefined ? 'api' : `node/${address.node}`,
-        id,
-        options: { ...options, ...deletion },
-        withinMs: this.patienceOf(message),
-      },
-      (done) => this.respond(message, done),
-    );
-  }
-
-  /** So long that whoever asks hears what became of it, and not only that its time is over. */
-  private patienceOf({ headers }: Message): number {
-    const { askMs, answerMs } = this.options.host.limits;
-    const waitsMs = numberOf(headers[HEADER.timeout]);
-    return waitsMs === undefined ? askMs : Math.max(1, Math.min(waitsMs - answerMs, askMs));
-  }
-
-  /** Never throws, since what is committed is committed: an answer that cannot be sent is replaced by the reason. */
-  private respond(message: Message, { value, headers }: Done): void {
-    const shown: Record<string, string> = {};
-    for (const name of [HEADER.result, HEADER.warning]) if (headers[name]) shown[name] = headers[name];
-    respond(message, { ok: true, value, headers: shown }, this.options.host.world.trace);
-  }
-
-  /** The view may lag behind a namespace just made, so the store has the last word. */
-  private async checkNamespace(made: ActorId): Promise<void> {
-    const { view, bucket } = this.options.host;
-    const { plural, namespace, name } = made;
-    const id = { plural: 'namespaces', namespace: '', name: namespace };
-    if (!this.options.host.registry.get('namespaces')) return;
-    const entry = view.get(keyOf(id)) ? undefined : await bucket.get(keyOf(id));
-    const record =
-      view.get(keyOf(id))?.record ?? (entry?.operation === 'put' && decodeRecord(entry.value, entry.key));
-    if (!record) throw notFound(id);
-    if (record.object.metadata.deletionTimestamp === undefined || view.get(keyOf(made))) return;
-    const why = `unable to create new content in namespace ${namespace} because it is being terminated`;
-    throw new TroupeError('FORBIDDEN', `${plural} "${name}" is forbidden: ${why}`);
   }
 
   /** The node that runs the pod streams straight to whoever asked. */

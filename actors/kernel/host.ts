@@ -6,7 +6,8 @@ import type { AnyEventObject } from 'xstate';
 import { sharedEnding } from '../../messaging/ending.ts';
 import { type ActorId, idOfKey, shardOf } from '../../messaging/identity.ts';
 import type { Bucket, World } from '../../messaging/ports.ts';
-import { type Subjects, subjectsOf } from '../../messaging/subjects.ts';
+import type { Subjects } from '../../messaging/subjects.ts';
+import { isCustomPlural } from '../../schemas/custom/custom-kind.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import type { Activation } from './activation.ts';
 import type { ActivationHost } from './activation-host.ts';
@@ -14,22 +15,22 @@ import { Asking, type Done } from './asking.ts';
 import { backlogLimits } from './backlog.ts';
 import { Catalog } from './catalog.ts';
 import { Deadlines, type DeadlinesHost } from './deadlines.ts';
-import type { ActorDefinition } from './definition.ts';
 import { Dispatcher } from './dispatch/dispatcher.ts';
 import type { SharedRule } from './dispatch/observation.ts';
 import { Door } from './door.ts';
 import { type HostBuckets, type OpenBuckets, openBuckets } from './host-buckets.ts';
+import type { HostOptions } from './host-options.ts';
 import { Hosts } from './hosts.ts';
 import { Leases } from './leases.ts';
 import { KERNEL_LIMITS, type KernelLimits } from './limits.ts';
 import type { Answer, Mail } from './mailbox.ts';
 import { Mailroom } from './mailroom.ts';
 import { nameTaken, untilNameIsFree } from './namesake.ts';
-import { type ClusterNetworks, NodeDesk } from './node-desk.ts';
-import type { NodeRulesOf } from './node-rules.ts';
+import { NodeDesk } from './node-desk.ts';
 import { Notes } from './notes.ts';
 import { Performer } from './performer.ts';
 import type { ActorRecord } from './record.ts';
+import { answerPings, subjectsFor } from './registry/hosted.ts';
 import { Registry } from './registry/registry.ts';
 import { Router, type Sender } from './router.ts';
 import { Shards } from './shards.ts';
@@ -38,24 +39,6 @@ import { CompactedLog } from './store/compacted-log.ts';
 import { Tenure } from './tenure.ts';
 import { readableBy, StoredVersions } from './versions.ts';
 import { type Change, View } from './view.ts';
-
-export interface HostOptions {
-  /** Passed on to nodes. */
-  readonly networks?: ClusterNetworks;
-  readonly world: World;
-  readonly cluster: string;
-  /** Unique among living hosts; a restarted host keeps its name and takes its shards back at once. */
-  readonly name: string;
-  readonly definitions: readonly ActorDefinition[];
-  readonly limits?: Partial<KernelLimits>;
-  /** Copies of each bucket on a NATS cluster. */
-  readonly replicas?: number;
-  /** Serve the public door. Default true. */
-  readonly door?: boolean;
-  /** What nodes may say; without it they are not heard. */
-  readonly nodeRules?: NodeRulesOf;
-  readonly sharedRule?: SharedRule;
-}
 
 export class Host implements ActivationHost, DeadlinesHost {
   readonly world: World;
@@ -68,6 +51,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   readonly notes: Notes;
   readonly router: Router;
   readonly sharedRule: SharedRule | undefined;
+  readonly hostedKind?: string;
   readonly registry: Registry;
   private readonly dispatcher: Dispatcher;
   private readonly incarnation: string;
@@ -83,6 +67,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   private readonly mailroom: Mailroom;
   private readonly nodeDesk: NodeDesk | undefined;
   private readonly stopping = sharedEnding();
+  readonly stopped = this.stopping.signal;
   private readonly door: Door | undefined;
   private readonly replacing = new AbortController();
   private messages = 0;
@@ -93,7 +78,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     const limits = { ...KERNEL_LIMITS, ...options.limits, shards: settled.shards };
     const host = new Host({ ...options, limits }, buckets);
     try {
-      await host.open();
+      await host.open(options);
     } catch (error) {
       host.crash();
       throw error;
@@ -108,12 +93,14 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.cluster = cluster;
     this.name = name;
     this.limits = limits;
-    this.subjects = subjectsOf(cluster);
+    this.subjects = subjectsFor(cluster, options.hostedKind);
+    this.hostedKind = options.hostedKind;
     this.bucket = buckets.objects;
     this.incarnation = random.uuid();
     const newId = () => this.nextId();
-    this.router = new Router({ bus, clock, subjects: this.subjects, limits, newId });
-    this.view = new View({ bucket: new CompactedLog(this.bucket), clock, trace, ...backlogLimits(limits) });
+    const isHosted = (plural: string) => this.registry.get(plural)?.isHosted === true;
+    this.router = new Router({ bus, clock, subjects: this.subjects, limits, newId, isHosted });
+    this.view = options.view ?? new View({ bucket: new CompactedLog(this.bucket), clock, trace, ...backlogLimits(limits) });
     const source = { component: 'troupe-host', instance: name, inFlight: limits.notesInFlight };
     this.notes = new Notes({ ...source, bucket: buckets.events, clock, trace });
     this.sharedRule = options.sharedRule;
@@ -128,7 +115,12 @@ export class Host implements ActivationHost, DeadlinesHost {
     const told = { reads, holds: () => this.shards.all, since: () => this.leases.since };
     const onLapsed = () => this.shards?.letGo();
     this.hosts = new Hosts({ ...shared, ...told, bus, subjects, onLapsed, onReplaced: () => this.giveWay() });
-    this.leases = new Leases({ ...shared, bucket: buckets.leases, hosts: this.hosts });
+    this.leases = new Leases({
+      ...shared,
+      bucket: buckets.leases,
+      hosts: this.hosts,
+      hostedKind: this.hostedKind,
+    });
     this.shards = new Shards({
       ...shared,
       hosts: this.hosts,
@@ -139,18 +131,7 @@ export class Host implements ActivationHost, DeadlinesHost {
       isIdle: (shard) => this.catalog.isIdle(shard),
       onDrop: (shard) => this.tenure.end(shard),
     });
-    this.tenure = new Tenure({
-      world,
-      limits,
-      view,
-      catalog: this.catalog,
-      deadlines: this.deadlines,
-      signal: this.stopping.signal,
-      has: (shard) => this.shards.has(shard),
-      listen: (shard) => this.mailroom.listen(shard),
-      reconcile: (key) => this.dispatcher.enqueue(key),
-      nextId: newId,
-    });
+    this.tenure = this.newTenure();
     this.asking = new Asking(this, this.catalog);
     const means = { world, cluster, name, subjects, view, router, asking: this.asking, notes };
     this.performer = new Performer({
@@ -169,13 +150,33 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.door = options.door === false ? undefined : new Door(door);
   }
 
+  private newTenure(): Tenure {
+    const { world, limits, view, catalog, deadlines } = this;
+    return new Tenure({
+      world,
+      limits,
+      view,
+      catalog,
+      deadlines,
+      signal: this.stopping.signal,
+      keeps: (id) => this.keeps(id),
+      listen: (shard) => this.mailroom.listen(shard),
+      reconcile: (key) => this.dispatcher.enqueue(key),
+      nextId: () => this.nextId(),
+    });
+  }
+
+  private runs({ plural }: ActorId): boolean {
+    return this.hostedKind ? plural === this.hostedKind : !this.registry.get(plural)?.isHosted;
+  }
+
   owns(id: ActorId): boolean {
-    return this.shards.holds(shardOf(id, this.limits.shards));
+    return this.runs(id) && this.shards.holds(shardOf(id, this.limits.shards));
   }
 
   /** True when something new may be begun for the actor here: not while its shard is handed over. */
   accepts(id: ActorId): boolean {
-    return this.shards.accepts(shardOf(id, this.limits.shards));
+    return this.runs(id) && this.shards.accepts(shardOf(id, this.limits.shards));
   }
 
   asksAgain(id: ActorId): boolean {
@@ -196,7 +197,7 @@ export class Host implements ActivationHost, DeadlinesHost {
 
   /** True while the actor's shard is held, even when this host could not renew and may not act for the moment. */
   keeps(id: ActorId): boolean {
-    return this.shards.has(shardOf(id, this.limits.shards));
+    return this.runs(id) && this.shards.has(shardOf(id, this.limits.shards));
   }
 
   /** False when it has not heard itself for too long: it was paused or cut off, and may have missed anything. */
@@ -219,10 +220,18 @@ export class Host implements ActivationHost, DeadlinesHost {
     return this.catalog.size;
   }
 
-  private async open(): Promise<void> {
+  private async open({ view, prepare }: HostOptions): Promise<void> {
+    const { signal } = this.stopping;
+    if (!view) signal.addEventListener('abort', () => this.view.stop());
+    else for (const { record } of view.all(this.hostedKind!)) this.versions.note(this.hostedKind!, record);
     this.view.onChange((change) => this.noticed(change));
     const { limits, subjects, name: host } = this;
-    await Promise.all([this.view.start(), untilNameIsFree({ ...this.world, subjects, host, limits })]);
+    await Promise.all([
+      view ?? this.view.start(),
+      untilNameIsFree({ ...this.world, subjects, host, limits }),
+    ]);
+    prepare?.(this);
+    if (this.hostedKind) answerPings(this.world.bus, subjects, this.hostedKind, signal);
     this.dispatcher.start();
     this.hosts.start();
     await this.leases.start();
@@ -276,7 +285,6 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.nodeDesk?.stop();
     this.deadlines.stop();
     this.catalog.stop();
-    this.view.stop();
   }
 
   /** As {@link Asking.ask}. */
@@ -303,7 +311,8 @@ export class Host implements ActivationHost, DeadlinesHost {
   /** The view has taken in a change: somebody else's is news to our activation and to the deadlines. */
   private noticed({ key, revision, now }: Change): void {
     const id = idOfKey(key);
-    if (now && this.versions.note(id.plural, now.record)) this.shards.consider();
+    const isOurs = this.hostedKind ? this.runs(id) : !isCustomPlural(id.plural);
+    if (now && isOurs && this.versions.note(id.plural, now.record)) this.shards.consider();
     if (!this.keeps(id)) return;
     this.catalog.find(key)?.noticed(revision);
     if (!now || this.catalog.definition(id.plural)) this.deadlines.set(key, now?.record, revision);

@@ -19,6 +19,8 @@ export interface Claim {
 
 export interface LeasesOptions {
   readonly bucket: Bucket;
+  /** A user's kind has its own set of shards. */
+  readonly hostedKind?: string;
   readonly clock: Clock;
   readonly trace: Trace;
   readonly host: string;
@@ -80,7 +82,7 @@ export class Leases {
   private async write(shard: number, value: Omit<Claim, 'revision'>): Promise<boolean> {
     const expected = this.claims.get(shard)?.revision ?? 0;
     try {
-      const revision = await this.options.bucket.update(`shards.${shard}`, encode(value), expected);
+      const revision = await this.options.bucket.update(`${this.family}.${shard}`, encode(value), expected);
       this.note(shard, { ...value, revision });
       return true;
     } catch (error) {
@@ -96,7 +98,7 @@ export class Leases {
    */
   private async look(shard: number, refused: number): Promise<void> {
     try {
-      const entry = await this.options.bucket.get(`shards.${shard}`);
+      const entry = await this.options.bucket.get(`${this.family}.${shard}`);
       // Unless something newer has been told meanwhile.
       if (this.claims.get(shard)?.revision === refused) this.claims.delete(shard);
       if (entry) this.takeSafely(entry);
@@ -141,7 +143,7 @@ export class Leases {
 
   private take(entry: Entry): void {
     const [family, token = ''] = entry.key.split('.');
-    if (family !== 'shards') return;
+    if (family !== this.family) return;
     // A key that somebody removed is a claim of nobody.
     const value = (entry.operation === 'put' ? decode(entry.value) : undefined) as Partial<Claim> | undefined;
     const text = (given: unknown) => (typeof given === 'string' ? given : '');
@@ -151,6 +153,10 @@ export class Leases {
       finished: value?.finished === true,
       revision: entry.revision,
     });
+  }
+
+  private get family(): string {
+    return this.options.hostedKind ?? 'shards';
   }
 
   private note(shard: number, claim: Claim): void {

@@ -1,7 +1,8 @@
-// How a given document changes a stored object: JSON merge patch (RFC 7386) and the three-way merge of `apply`, which
-// also removes what the last applied document had and the new one has not. Pure.
-import { TroupeError } from '../../schemas/errors.ts';
+// The three-way merge of `apply`, which also removes what the last applied document had and the new one has not.
+
 import type { KubeObject } from '../../schemas/object.ts';
+import { mergePatch } from '../../schemas/patch/merge-patch.ts';
+import { isPlainObject } from '../../schemas/shape.ts';
 import { isTooDeep } from '../../schemas/validate.ts';
 
 /** Where `apply` keeps the last document, under kubectl's own name, so that both can take turns. */
@@ -11,18 +12,6 @@ export const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 const MAX_NOTED_BYTES = 256 * 1024;
 
 type Json = Record<string, unknown>;
-
-/** RFC 7386: null removes, objects merge, everything else replaces. */
-export function mergePatch(target: unknown, patch: unknown): unknown {
-  if (!isPlain(patch)) return patch;
-  const out: Json = isPlain(target) ? { ...target } : {};
-  for (const [key, value] of Object.entries(patch)) {
-    if (key === '__proto__') throw new TroupeError('BAD_REQUEST', 'the patch names the key "__proto__"');
-    if (value === null) delete out[key];
-    else out[key] = mergePatch(out[key], value);
-  }
-  return out;
-}
 
 /**
  * The object after `apply`: what the document says, less what the last document said and this one does not. `noted`
@@ -48,7 +37,7 @@ function noteOf(document: KubeObject): string {
   const text = JSON.stringify(document);
   if (Buffer.byteLength(text) <= MAX_NOTED_BYTES) return text;
   const keysOf = (values: unknown) =>
-    isPlain(values) ? Object.fromEntries(Object.keys(values).map((key) => [key, ''])) : values;
+    isPlainObject(values) ? Object.fromEntries(Object.keys(values).map((key) => [key, ''])) : values;
   return JSON.stringify({
     ...document,
     data: keysOf(document.data),
@@ -69,7 +58,7 @@ export function lastApplied(object: KubeObject): Json | undefined {
   if (text === undefined) return undefined;
   try {
     const value: unknown = JSON.parse(text);
-    return isPlain(value) && !isTooDeep(value) ? value : undefined;
+    return isPlainObject(value) && !isTooDeep(value) ? value : undefined;
   } catch {
     return undefined;
   }
@@ -79,31 +68,15 @@ export function lastApplied(object: KubeObject): Json | undefined {
 function removed(before: Json, after: unknown): Json {
   const out: Json = {};
   for (const [key, value] of Object.entries(before)) {
-    const next = isPlain(after) && Object.hasOwn(after, key) ? after[key] : undefined;
+    const next = isPlainObject(after) && Object.hasOwn(after, key) ? after[key] : undefined;
     if (next === undefined) out[key] = null;
-    else if (isPlain(value)) out[key] = removed(value, next);
+    else if (isPlainObject(value)) out[key] = removed(value, next);
   }
   return prune(out);
 }
 
 function prune(patch: Json): Json {
   return Object.fromEntries(
-    Object.entries(patch).filter(([, value]) => !(isPlain(value) && Object.keys(value).length === 0)),
+    Object.entries(patch).filter(([, value]) => !(isPlainObject(value) && Object.keys(value).length === 0)),
   );
-}
-
-function isPlain(value: unknown): value is Json {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
-/** Deep equality of JSON values; the order of keys does not count. */
-export function sameJson(left: unknown, right: unknown): boolean {
-  if (left === right) return true;
-  if (Array.isArray(left) && Array.isArray(right)) {
-    return left.length === right.length && left.every((item, index) => sameJson(item, right[index]));
-  }
-  if (!isPlain(left) || !isPlain(right)) return false;
-  const keys = Object.keys(left).filter((key) => left[key] !== undefined);
-  const others = Object.keys(right).filter((key) => right[key] !== undefined);
-  return keys.length === others.length && keys.every((key) => sameJson(left[key], right[key]));
 }

@@ -1,7 +1,9 @@
 // Pages of a list. A continue token names the last key and the revision of the first page, so any host can serve the
 // next page from the same snapshot. A host selects and sorts once per list and caches the keys; a page then costs only
 // its own objects. The cache holds no values, and a miss costs time but does not change the result.
+
 import { TroupeError } from '../../schemas/errors.ts';
+import { inVersion } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Snapshot } from './history.ts';
 import { type Criteria, selected } from './listing.ts';
@@ -50,7 +52,7 @@ export class Pager {
       if (!seen) continue;
       bytes += seen.sizeBytes + ITEM_BYTES;
       if (bytes > maxBytes && items.length > 0) break;
-      items.push(present(seen.record.object, seen.revision));
+      items.push(present(inVersion(seen.record.object, kind), seen.revision));
       seen.compact();
     }
     const remainingItemCount = keys.length - next;

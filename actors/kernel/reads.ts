@@ -133,7 +133,7 @@ export class Reads {
   }
 
   /** The view once it has all that is stored, after a short wait for `least`. `late`: why it may be out of date. */
-  private async caughtUp(kind: Kind, least: number): Promise<{ view: View; late?: TroupeError }> {
+  async caughtUp(kind: Kind, least: number): Promise<{ view: View; late?: TroupeError }> {
     const isEvents = kind.plural === 'events';
     const view = isEvents ? await this.events.view() : this.host.view;
     const newest = await this.inTime(this.bucketOf(kind.plural).lastRevision());

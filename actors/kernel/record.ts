@@ -31,6 +31,10 @@ export interface ActorState {
   readonly requests?: readonly string[];
   /** The highest revision that each sender of fenced messages has spoken from. */
   readonly fences?: Readonly<Record<string, number>>;
+  /** Digest of the related objects that the machine last handled in this state. */
+  readonly observed?: string;
+  /** A user's actor reacted to its deletion with another state. It stays until it reaches a final state. */
+  readonly isCleaningUp?: true;
   readonly quarantine?: Quarantine;
   /** The version of its kind's records it is stored in; 1 when left out. */
   readonly version?: number;

@@ -13,6 +13,8 @@ export interface RouterOptions {
   readonly subjects: Subjects;
   readonly limits: KernelLimits;
   readonly newId: () => string;
+  /** True for a kind that users' services host. */
+  readonly isHosted?: (plural: string) => boolean;
 }
 
 export interface Sender {
@@ -45,7 +47,8 @@ export class Router {
   /** Asks an actor; resolves to the answer after its commit, or throws the error it answered with. */
   async ask(id: ActorId, event: object, sender: Sender): Promise<{ value: unknown; headers: Headers }> {
     const { subjects, limits } = this.options;
-    const subject = subjects.mail(shardOf(id, limits.shards), id);
+    const mailbox = this.options.isHosted?.(id.plural) ? subjects.hosted(id.plural).mailbox : subjects.mail;
+    const subject = mailbox(shardOf(id, limits.shards), id);
     const message = await this.repeat(subject, encode(event), sender, keyOf(id));
     return { value: answerOf(message), headers: message.headers };
   }

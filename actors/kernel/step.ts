@@ -35,18 +35,22 @@ interface RequestedAction {
   readonly params?: any;
 }
 
+export type CheckStep = (context: unknown, actions: readonly RequestedAction[]) => void;
+
 /** Bound on transitions within one step; a machine that needs more loops. */
 const MAX_MICROSTEPS = 100;
 
 /** Runs one machine definition for any number of actors. */
 export class Stepper<Context = any, Event extends AnyEventObject = AnyEventObject> {
   private readonly machine: AnyStateMachine;
+  private readonly check: CheckStep | undefined;
   private readonly scope: any;
   private readonly resolved = new Map<string, AnyMachineSnapshot>();
   private first: State<Context> | undefined;
   private asked: RequestedAction[] = [];
 
-  constructor(machine: AnyStateMachine) {
+  constructor(machine: AnyStateMachine, check?: CheckStep) {
+    this.check = check;
     this.machine = machine;
     // xstate's default is Infinity, with which a loop would stall the host.
     if (!Number.isFinite(machine.options.maxIterations)) machine.options.maxIterations = MAX_MICROSTEPS;
@@ -66,12 +70,13 @@ export class Stepper<Context = any, Event extends AnyEventObject = AnyEventObjec
 
   /** The machine's first state, entered with `context` as its input and merged over its own. */
   start(context: Partial<Context>): Step<Context> {
-    if (!this.first || typeof this.machine.config.context === 'function') this.first = this.initial(context);
+    const hasInput = typeof this.machine.config.context === 'function';
+    if (!this.first || hasInput) this.first = this.initial(context);
     const snapshot = this.resolve({
       value: this.first.value,
       context: { ...this.first.context, ...context },
     });
-    return this.read(snapshot, true, entryActions(snapshot));
+    return this.read(snapshot, true, hasInput ? this.asked : entryActions(snapshot));
   }
 
   private initial(input: Partial<Context>): State<Context> {
@@ -118,6 +123,7 @@ export class Stepper<Context = any, Event extends AnyEventObject = AnyEventObjec
     changed: boolean,
     asked: readonly RequestedAction[],
   ): Step<Context> {
+    if (changed) this.check?.(snapshot.context, asked);
     const effects: Effect[] = [];
     const arm = new Map<string, number>();
     const disarm: string[] = [];
@@ -151,6 +157,8 @@ function entryActions(snapshot: AnyMachineSnapshot): RequestedAction[] {
   const input = { context: snapshot.context, event: { type: 'record.loaded' } };
   for (const node of snapshot._nodes as any[]) {
     for (const action of node.entry) {
+      // A named assign or enqueueActions has done its work in the step that entered the state.
+      if ((snapshot.machine.implementations.actions[action.type ?? action] as any)?.resolve) continue;
       if (typeof action === 'string') asked.push({ type: action });
       else if (typeof action === 'object') {
         const params = typeof action.params === 'function' ? action.params(input) : action.params;
@@ -158,7 +166,7 @@ function entryActions(snapshot: AnyMachineSnapshot): RequestedAction[] {
       } else if (action.type === 'xstate.raise' && action.delay !== undefined) {
         asked.push({
           type: 'xstate.raise',
-          params: { id: action.id, delay: delayOf(snapshot, action.delay) },
+          params: { id: action.id, event: action.event, delay: delayOf(snapshot, action.delay) },
         });
       }
     }

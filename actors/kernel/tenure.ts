@@ -16,8 +16,8 @@ export interface TenureOptions {
   readonly catalog: Catalog;
   readonly deadlines: Deadlines;
   readonly signal: AbortSignal;
-  /** True while the shard is held. */
-  readonly has: (shard: number) => boolean;
+  /** True while the actor belongs to this host. */
+  readonly keeps: (id: ActorId) => boolean;
   readonly listen: (shard: number) => Subscription;
   /** Has an actor reconcile: the last owner of its shard may have had changes queued for it. */
   readonly reconcile: (key: string) => void;
@@ -82,7 +82,7 @@ export class Tenure {
 
   /** Finds, in one pass, what the actors of newly taken shards have to do: deadlines, and wants not yet met. */
   private wakeTaken(): void {
-    const { view, catalog, deadlines, limits, signal, has } = this.options;
+    const { view, catalog, deadlines, limits, signal, keeps } = this.options;
     const taken = new Set(this.taken);
     this.taken.clear();
     if (signal.aborted) return;
@@ -90,7 +90,7 @@ export class Tenure {
     for (const seen of view.everything()) {
       const id = idOfKey(seen.key);
       const shard = shardOf(id, limits.shards);
-      if (!taken.has(shard) || !has(shard) || !catalog.definition(id.plural)) continue;
+      if (!taken.has(shard) || !keeps(id) || !catalog.definition(id.plural)) continue;
       const { actor } = seen.record;
       deadlines.set(seen.key, seen.record, seen.revision);
       if (!actor.settled && !actor.quarantine && !this.finished.has(shard)) wanting.push(id);
@@ -102,10 +102,10 @@ export class Tenure {
 
   /** A few at a time: each is read from the store. */
   private wake(wanting: ActorId[]): void {
-    const { world, catalog, limits, signal, has, nextId } = this.options;
+    const { world, catalog, signal, keeps, nextId } = this.options;
     if (signal.aborted) return;
     for (const id of wanting.splice(0, WOKEN_AT_ONCE)) {
-      if (has(shardOf(id, limits.shards))) catalog.activate(id).deliver(wakeMail(nextId()));
+      if (keeps(id)) catalog.activate(id).deliver(wakeMail(nextId()));
     }
     if (wanting.length > 0) world.clock.after(WAKE_PAUSE_MS, () => this.wake(wanting));
   }

@@ -2,8 +2,9 @@
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
+import { mergePatch } from '../../schemas/patch/merge-patch.ts';
 import { validate } from '../../schemas/validate.ts';
-import { LAST_APPLIED, mergePatch } from './merge.ts';
+import { LAST_APPLIED } from './merge.ts';
 import type { VerbRequest } from './verbs.ts';
 
 export function check(

@@ -3,14 +3,17 @@
 // every kind: uid, generation, timestamps, finalizers, resourceVersion.
 
 import type { ActorId } from '../../messaging/identity.ts';
+import { fromToken } from '../../messaging/identity.ts';
 import { deleteOptionsOf } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject, ObjectMeta } from '../../schemas/object.ts';
+import { mergePatch } from '../../schemas/patch/merge-patch.ts';
+import { sameJson } from '../../schemas/same-json.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { isTooDeep, MAX_DEPTH } from '../../schemas/validate.ts';
 import { type Admitted, keepAdmitted } from './admission.ts';
 import type { ActorDefinition } from './definition.ts';
-import { applyDocument, mergePatch, sameJson, withLastApplied } from './merge.ts';
+import { applyDocument, withLastApplied } from './merge.ts';
 import { applyAsOwner, checkManager, noteUpdate, UNKNOWN_MANAGER } from './ownership/apply.ts';
 import { check, checkChanged } from './validation.ts';
 
@@ -97,7 +100,7 @@ export function performVerb(request: VerbRequest, context: VerbContext): VerbOut
     const current = existing(context);
     checkUid(document.metadata.uid, current.object);
     checkRevision(document.metadata.resourceVersion, context);
-    return change({ ...document, status: current.object.status }, request, context);
+    return change({ ...document, status: statusAfter(document, context) }, request, context);
   }
   const current = existing(context);
   checkUid(document.metadata.uid, current.object);
@@ -126,7 +129,7 @@ function notedOf(document: KubeObject, { definition: { kind } }: VerbContext): K
 function create(verb: Verb, document: KubeObject, request: VerbRequest, context: VerbContext): VerbOutcome {
   if (context.current) {
     const { plural, name } = context.id;
-    throw new TroupeError('ALREADY_EXISTS', `${plural} "${name}" already exists`, {
+    throw new TroupeError('ALREADY_EXISTS', `${fromToken(plural)} "${name}" already exists`, {
       details: { name, kind: plural },
     });
   }
@@ -145,7 +148,7 @@ function create(verb: Verb, document: KubeObject, request: VerbRequest, context:
   };
   const { admitted } = context;
   const whole = admitted ? { ...object, spec: { ...object.spec, ...admitted } } : object;
-  const fresh = { ...whole, metadata, status: undefined };
+  const fresh = { ...whole, metadata, status: statusAfter(whole, context) };
   const stored = verb === 'apply' ? withLastApplied(fresh, notedOf(stripOwn(document), context)) : fresh;
   return { object: stored, event: 'object.created', result: 'created', warnings };
 }
@@ -162,7 +165,7 @@ function change(wanted: KubeObject, request: VerbRequest, context: VerbContext):
   const own = {
     ...checked.object,
     metadata: keepOwn(checked.object, before).metadata,
-    status: before.status,
+    status: statusAfter(checked.object, context),
   };
   for (const field of ['name', 'namespace'] as const) {
     const value = own.metadata[field];
@@ -174,7 +177,7 @@ function change(wanted: KubeObject, request: VerbRequest, context: VerbContext):
   checkManager(manager);
   const { now } = context;
   const object = serverSide ? own : noteUpdate(before, own, { kind: context.definition.kind, manager, now });
-  if (sameMeaning(object, before)) return { object: before, event: undefined, result: 'unchanged', warnings };
+  if (sameJson(object, before)) return { object: before, event: undefined, result: 'unchanged', warnings };
   context.definition.checkUpdate?.(before, object);
   const specChanged = !sameJson(withoutMeta(object), withoutMeta(before));
   const generation = (before.metadata.generation ?? 1) + (specChanged ? 1 : 0);
@@ -189,7 +192,7 @@ function changeStatus(
   { definition, id, ...context }: VerbContext,
 ): VerbOutcome {
   const before = existing({ definition, id, ...context }).object;
-  if (!definition.checkStatus) {
+  if (!definition.checkStatus || definition.kind.status === 'inline') {
     throw new TroupeError('UNSUPPORTED', `the status of ${id.plural} cannot be changed by users`);
   }
   const wanted = mergePatch(before, { status: patch.status ?? {} }) as KubeObject;
@@ -261,7 +264,7 @@ function existing(context: VerbContext): { object: KubeObject; revision: number 
 /** Kubernetes' words for an object that is not there. */
 export function notFound(id: ActorId): TroupeError {
   const details = { name: id.name, kind: id.plural };
-  return new TroupeError('NOT_FOUND', `${id.plural} "${id.name}" not found`, { details });
+  return new TroupeError('NOT_FOUND', `${fromToken(id.plural)} "${id.name}" not found`, { details });
 }
 
 /** A request for an object that was here before under this name is not for this one. */
@@ -282,7 +285,7 @@ function checkRevision(expected: string | undefined, context: VerbContext): void
   if (!expected || !current || String(expected) === String(current.revision)) return;
   const { plural, name } = context.id;
   const message =
-    `Operation cannot be fulfilled on ${plural} "${name}": the object has been modified; ` +
+    `Operation cannot be fulfilled on ${fromToken(plural)} "${name}": the object has been modified; ` +
     'please apply your changes to the latest version and try again';
   throw new TroupeError('CONFLICT', message, { details: { name, kind: plural } });
 }
@@ -328,11 +331,11 @@ function keepOwn(object: KubeObject, before: KubeObject): KubeObject {
   return { ...object, metadata };
 }
 
-/** A status is not part of what a user wrote. */
-function sameMeaning(left: KubeObject, right: KubeObject): boolean {
-  return sameJson({ ...left, status: undefined }, { ...right, status: undefined });
+/** A write to the object keeps its status, unless the kind has no status subresource. */
+function statusAfter({ status }: KubeObject, { definition, current }: VerbContext): KubeObject['status'] {
+  return definition.kind.status === 'inline' ? status : current?.object.status;
 }
 
 function withoutMeta(object: KubeObject): unknown {
-  return { ...object, metadata: undefined, status: undefined };
+  return { ...object, metadata: undefined };
 }

@@ -5,6 +5,7 @@
 import { encode, HEADER } from '../../messaging/envelope.ts';
 import type { Bus, Clock, Headers, Message } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { inVersion } from '../../schemas/kind.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { changesSince } from './history.ts';
@@ -134,7 +135,7 @@ class WatchSender {
 
   private send(type: EventType, object: unknown): void {
     if (!this.isOpen) return;
-    const data = encode({ type, object });
+    const data = encode({ type, object: inVersion(object as KubeObject, this.request.kind) });
     this.unflushedBytes += data.length;
     this.request.message.respond(data, this.numbered());
   }

@@ -2,8 +2,8 @@
 // whether the containers are ready; whether the pod is depends on its gates, too. Pure.
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { sameJson } from '../../schemas/same-json.ts';
 import { timestamp } from '../../schemas/time.ts';
-import { sameJson } from '../kernel/merge.ts';
 import type { Condition, ReportedStatus } from './status.ts';
 
 /** What only the node and the Pod actor say. */

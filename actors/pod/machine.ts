@@ -4,7 +4,7 @@
 
 import { and, assign, cancel, enqueueActions, raise, setup } from 'xstate';
 import type { KubeObject } from '../../schemas/object.ts';
-import { sameJson } from '../kernel/merge.ts';
+import { sameJson } from '../../schemas/same-json.ts';
 import { kernelEffects } from '../kernel/registry/machine-types.ts';
 import { withEnd } from '../kernel/verbs.ts';
 import { boundTo, leftBehind, refusedBy, replaceMs, unplacedAfter } from './binding.ts';

@@ -5,7 +5,7 @@ import type { NodeCondition } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import { bytesOf, cpuMillis, parseQuantity } from '../../schemas/quantity.ts';
-import { sameJson } from '../kernel/merge.ts';
+import { sameJson } from '../../schemas/same-json.ts';
 import type { ActorRecord } from '../kernel/record.ts';
 import type { Change, View } from '../kernel/view.ts';
 import { type StorageTable, storageTableOf, type User } from '../volume/table.ts';

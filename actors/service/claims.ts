@@ -2,6 +2,7 @@
 // about a node. What it asks for by name it gets or is refused; what it leaves open it is given.
 import { TroupeError } from '../../schemas/errors.ts';
 import { Findings } from '../../schemas/findings.ts';
+import { sameJson } from '../../schemas/same-json.ts';
 import {
   HEADLESS,
   hasAddress,
@@ -13,7 +14,6 @@ import { type Service, serviceKind } from '../../schemas/service/kind.ts';
 import type { ServicePort, ServiceSpec } from '../../schemas/service/spec.ts';
 import { invalid } from '../../schemas/validate.ts';
 import type { Claim, Claiming } from '../kernel/claims.ts';
-import { sameJson } from '../kernel/merge.ts';
 import {
   type ClaimKind,
   claimIn,

@@ -1,7 +1,8 @@
 // Spreads the endpoints of a Service over slices so that little is written when little changes: an endpoint stays in
 // its slice, new ones fill what has room, and only what no slice has room for begins a new one. Pure.
+
+import { sameJson } from '../../schemas/same-json.ts';
 import type { Endpoint, EndpointSlice, SlicePort } from '../../schemas/service/endpoint-slice.ts';
-import { sameJson } from '../kernel/merge.ts';
 
 /** Endpoints in one slice. */
 export const SLICE_SIZE = 100;

@@ -4,10 +4,10 @@
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import { joinOptions } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { REPLICAS, type ScalePaths } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { formatSelector, selectorOf } from '../../schemas/selector.ts';
-import type { Replicated } from '../../schemas/workload/pod-template.ts';
 import type { OwnVerb } from '../kernel/definition.ts';
 import { decodeRecord, present } from '../kernel/record.ts';
 import { notFound } from '../kernel/verbs.ts';
@@ -19,21 +19,26 @@ interface Asked {
 }
 
 /** Without a body it is read. Errors: `NOT_FOUND`, `INVALID`, `CONFLICT` when it has changed since. */
-export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router }, request) => {
+export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router, registry }, request) => {
+  const paths = registry.get(id.plural)?.kind.scale ?? REPLICAS;
   if (body === undefined || body === null || Object.keys(body).length === 0) {
     const entry = await bucket.get(keyOf(id));
     if (entry?.operation !== 'put') throw notFound(id);
-    return scaleOf(present(decodeRecord(entry.value, entry.key).object, entry.revision));
+    return scaleOf(present(decodeRecord(entry.value, entry.key).object, entry.revision), paths);
   }
   // What came while it was paused or cut off was asked of others, too, and may have been undone since.
   if (!isHeard) throw new TroupeError('UNAVAILABLE', `host "${name}" was away: ask again`);
   const { metadata = {}, spec } = checked(id, body as Asked);
   const { uid, resourceVersion } = metadata;
-  const patch = { ...(uid && { metadata: { uid } }), spec: { replicas: spec!.replicas } };
+  const change = stepsOf(paths.specReplicasPath).reduceRight<any>(
+    (inner, step) => ({ [step]: inner }),
+    spec!.replicas,
+  );
+  const patch = { ...(uid && { metadata: { uid } }), ...change };
   const options = joinOptions(resourceVersion ? { resourceVersion } : {}, request.options ?? {});
   const sender = { from: 'api', options, ...(request.id !== undefined && { id: request.id }) };
   const { value } = await router.ask(id, { type: 'object.patch', body: patch }, sender);
-  return scaleOf(value as KubeObject);
+  return scaleOf(value as KubeObject, paths);
 };
 
 function checked({ name }: ActorId, body: Asked): Asked {
@@ -47,15 +52,25 @@ function checked({ name }: ActorId, body: Asked): Asked {
   throw new TroupeError('INVALID', `Scale.autoscaling "${name}" is invalid: spec.replicas: ${detail}`);
 }
 
-function scaleOf({ metadata, spec, status }: KubeObject): KubeObject {
-  const { name, namespace, uid, resourceVersion, creationTimestamp } = metadata;
-  const { replicas = 1, selector } = spec as unknown as Replicated;
-  const { replicas: current = 0 } = (status ?? {}) as { replicas?: number };
+const stepsOf = (path: string) => path.split('.').slice(1);
+
+function scaleOf(object: KubeObject, paths: ScalePaths): KubeObject {
+  const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
+  const at = (path?: string): any =>
+    path && stepsOf(path).reduce((value: any, step) => value?.[step], object);
+  const [replicas = 0, current = 0, selector] = [
+    paths.specReplicasPath,
+    paths.statusReplicasPath,
+    paths.labelSelectorPath,
+  ].map(at);
   return {
     apiVersion: 'autoscaling/v1',
     kind: 'Scale',
     metadata: { name, namespace, uid, resourceVersion, creationTimestamp },
     spec: { replicas },
-    status: { replicas: current, selector: formatSelector(orThrow(selectorOf(selector))) },
+    status: {
+      replicas: current,
+      selector: typeof selector === 'object' ? formatSelector(orThrow(selectorOf(selector))) : selector,
+    },
   };
 }

@@ -5,7 +5,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { typedName } from '../print/output.ts';
-import { pathsOf, type Selection, selectionsOf } from '../resources.ts';
+import { discoverSelections, pathsOf, type Selection } from '../resources.ts';
 import type { Session } from '../session.ts';
 import { again } from './again.ts';
 import { dryRunOf, marked } from './dry-run.ts';
@@ -53,7 +53,7 @@ async function change(
 ): Promise<void> {
   const dryRun = dryRunOf(options.dryRun);
   const split = splitPairs(args);
-  const selections = selectionsOf(split.objects, words.verb);
+  const selections = await discoverSelections(session, split.objects, words.verb);
   if (split.pairs.length === 0) throw new UsageError(`at least one ${words.what} update is required`);
   const pairs = pairsOf(split.pairs, words.what);
   const client = await session.client();

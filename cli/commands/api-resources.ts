@@ -1,9 +1,13 @@
 // `troupe api-resources`: the kinds of objects there are, and the words for them.
+
+import { hasCode } from '../../schemas/errors.ts';
+import { resourceOf } from '../../schemas/kind.ts';
 import { KINDS, type Kind } from '../../schemas/kinds.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { documentText, outputOf } from '../print/output.ts';
 import { alignTabs, TABLE_TABS } from '../print/tabs.ts';
+import type { Session } from '../session.ts';
 
 interface ApiResourcesOptions {
   readonly output?: string;
@@ -24,7 +28,7 @@ export const command: CommandDefinition<ApiResourcesOptions> = {
   async run(session, args, options) {
     if (args.length > 0) throw new UsageError(`unexpected arguments: [${args.join(' ')}]`, 'api-resources');
     const output = outputOf(options.output);
-    const kinds = [...KINDS]
+    const kinds = (await servedKinds(session))
       .filter(
         ({ namespaced }) => options.namespaced === undefined || String(namespaced) === options.namespaced,
       )
@@ -36,6 +40,18 @@ export const command: CommandDefinition<ApiResourcesOptions> = {
     return 0;
   },
 };
+
+/** Without a cluster, the built-in kinds. */
+async function servedKinds(session: Session): Promise<Kind[]> {
+  try {
+    const { preferred } = await (await session.client()).kinds.refresh();
+    return preferred.map((kind) => ({ ...kind, plural: resourceOf(kind) }));
+  } catch (error) {
+    if (!hasCode(error, 'UNAVAILABLE', 'SETUP')) throw error;
+    session.warn('Warning: the cluster is not reachable; showing the built-in kinds only');
+    return [...KINDS];
+  }
+}
 
 function nameOf({ plural, apiVersion }: Kind): string {
   return apiVersion.includes('/') ? `${plural}.${apiVersion.split('/')[0]}` : plural;

@@ -1,7 +1,6 @@
 // `troupe apply`: states what is desired, by files.
 import type { Client, FieldValidation, WriteOptions } from '../../messaging/client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
-import { kindOf } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { validate } from '../../schemas/validate.ts';
@@ -121,10 +120,10 @@ async function pretend(
   options: WriteOptions,
 ): Promise<{ object: KubeObject; result: string }> {
   const { namespace = 'default', fieldValidation } = options;
-  const kind = kindOf(given);
+  const kind = (await client.kinds.tableWith((table) => table.of(given))).of(given);
   const named = kind?.namespaced && !given.metadata?.namespace;
   const whole = named ? { ...given, metadata: { ...given.metadata, namespace } } : given;
-  const { object } = orThrow(validate(whole, { strict: fieldValidation === 'Strict' }));
+  const { object } = orThrow(validate(whole, { strict: fieldValidation === 'Strict', kind }));
   if (verb === 'create' || !kind) return { object, result: 'created' };
   const { name, namespace: own = namespace } = object.metadata;
   try {

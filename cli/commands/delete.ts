@@ -1,7 +1,7 @@
 // `troupe delete`: asks objects to end and, unless told otherwise, waits until they are gone.
 import type { Client, DeleteOptions } from '../../messaging/client/index.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
-import { type Kind, kindOf } from '../../schemas/kinds.ts';
+import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { type CommandDefinition, several } from '../command.ts';
 import { serverErrorText, UsageError } from '../errors.ts';
@@ -9,7 +9,7 @@ import { checkNamespace, type FileOptions, forEachManifest } from '../manifests.
 import { outputOf, typeName } from '../print/output.ts';
 import { parseDuration } from '../print/time.ts';
 import { withProgress } from '../progress.ts';
-import { pathOf, type Selection, selectionsOf } from '../resources.ts';
+import { discoverSelections, pathOf, type Selection } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 interface DeleteCommandOptions extends FileOptions {
@@ -78,7 +78,7 @@ export const command: CommandDefinition<DeleteCommandOptions> = {
     const deletion = new Deletion(session, client, plan, options);
     const failed = options.filename
       ? await deletion.files(options)
-      : await deletion.selections(selectionsOf(args, 'delete'));
+      : await deletion.selections(await discoverSelections(session, args, 'delete'));
     await deletion.untilGone();
     return failed > 0 ? 1 : 0;
   },
@@ -169,7 +169,7 @@ class Deletion {
     const what = { verb: 'delete', doing: 'deleting' };
     return forEachManifest(this.#session, options, what, async (object) => {
       checkNamespace(this.#session, object);
-      const kind = kindOf(object);
+      const kind = (await this.#client.kinds.tableWith((table) => table.of(object))).of(object);
       if (!kind)
         throw new UsageError(`no matches for kind "${object.kind}" in version "${object.apiVersion}"`);
       const namespace = object.metadata.namespace ?? this.#session.namespace;

@@ -26,7 +26,7 @@ import { describeClaim, describeClass, describePersistentVolume } from '../descr
 import { describeConfigMap, describeSecret } from '../describe/values.ts';
 import { describeDeployment, describeReplicaSet } from '../describe/workload.ts';
 import { serverErrorText, UsageError } from '../errors.ts';
-import { pathOf, selectionsOf } from '../resources.ts';
+import { discoverSelections, pathOf } from '../resources.ts';
 import type { Session } from '../session.ts';
 import { setsOf } from '../workloads/revisions.ts';
 
@@ -58,7 +58,7 @@ export const command: CommandDefinition<DescribeOptions> = {
       );
   },
   async run(session, args, options) {
-    const selections = selectionsOf(args, 'describe');
+    const selections = await discoverSelections(session, args, 'describe');
     const client = await session.client();
     const errors: TroupeError[] = [];
     const pages: string[] = [];

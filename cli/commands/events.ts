@@ -3,7 +3,8 @@
 import { eventColumns } from '../../schemas/columns/events.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
-import { kindOfWord } from '../resources.ts';
+import { kindOfWord, kindsFor } from '../resources.ts';
+import type { Session } from '../session.ts';
 import { declareListing, type GetOptions, get } from './get.ts';
 
 interface EventsOptions extends GetOptions {
@@ -31,9 +32,9 @@ export const command: CommandDefinition<EventsOptions> = {
         ].join('\n'),
       );
   },
-  run(session, args, options) {
+  async run(session, args, options) {
     if (args.length > 0) throw new UsageError(`unexpected arguments: [${args.join(' ')}]`, 'events');
-    const about = aboutOf(options.for);
+    const about = await aboutOf(session, options.for);
     const wanted = [options.fieldSelector, about.selector, typeSelector(options.types)].filter(Boolean);
     const fieldSelector = wanted.length > 0 ? wanted.join(',') : undefined;
     const allNamespaces = options.allNamespaces || about.isOfCluster;
@@ -47,13 +48,16 @@ export const command: CommandDefinition<EventsOptions> = {
 };
 
 /** Events about what belongs to no namespace lie in `default`, wherever the user is. */
-function aboutOf(text: string | undefined): { selector?: string; isOfCluster?: boolean } {
+async function aboutOf(
+  session: Session,
+  text: string | undefined,
+): Promise<{ selector?: string; isOfCluster?: boolean }> {
   if (text === undefined) return {};
   const [word = '', name = '', ...more] = text.split('/');
   if (word === '' || name === '' || more.length > 0) {
     throw new UsageError('--for must be in resource/name form', 'events');
   }
-  const kind = kindOfWord(word);
+  const kind = kindOfWord(word, await kindsFor(session, [word]));
   return {
     selector: `involvedObject.kind=${kind.kind},involvedObject.name=${name}`,
     isOfCluster: !kind.namespaced,

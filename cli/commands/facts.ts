@@ -1,11 +1,14 @@
 // `troupe facts`: the live account of a cluster, one line for each thing that becomes true.
+
 import type { Fact } from '../../messaging/client/index.ts';
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
+import { storagePlural } from '../../schemas/custom/custom-kind.ts';
+import { groupOf } from '../../schemas/kind.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { outputOf } from '../print/output.ts';
 import { oneLine } from '../print/table.ts';
-import { kindOfWord } from '../resources.ts';
+import { kindOfWord, kindsFor } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 interface FactsOptions {
@@ -38,7 +41,7 @@ export const command: CommandDefinition<FactsOptions> = {
     const left = options.count === undefined ? Number.POSITIVE_INFINITY : Number(options.count);
     if (!(left >= 1)) throw new UsageError(`invalid argument "${options.count}" for "--count" flag`, 'facts');
     const client = await session.client();
-    const facts = client.facts(filterOf(session, args));
+    const facts = client.facts(await filterOf(session, args));
     const end = () => void facts.return?.();
     session.io.signal.addEventListener('abort', end);
     if (session.io.signal.aborted) end();
@@ -56,14 +59,15 @@ export const command: CommandDefinition<FactsOptions> = {
   },
 };
 
-function filterOf(session: Session, [filter, ...more]: readonly string[]): string {
+async function filterOf(session: Session, [filter, ...more]: readonly string[]): Promise<string> {
   if (more.length > 0) throw new UsageError(`unexpected arguments: [${more.join(' ')}]`, 'facts');
   if (filter === undefined) return '>';
   if (/[.*>]/.test(filter)) return filter;
   const [word, name] = filter.split('/');
-  const kind = kindOfWord(word!);
-  if (!name) return kind.plural;
-  return keyOf({ plural: kind.plural, namespace: kind.namespaced ? session.namespace : '', name });
+  const kind = kindOfWord(word!, await kindsFor(session, [word!]));
+  const plural = kind.resource ? storagePlural(`${kind.resource}.${groupOf(kind)}`) : kind.plural;
+  if (!name) return plural;
+  return keyOf({ plural, namespace: kind.namespaced ? session.namespace : '', name });
 }
 
 /** `12:00:00.250  pod default/web  scheduled  node=n1  #42`: when, who, what, more, revision. */

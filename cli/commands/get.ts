@@ -1,7 +1,8 @@
 // `troupe get`: objects as tables, documents or names; once, or as they change.
 
 import type { WatchEvent } from '../../messaging/client/index.ts';
-import { type Column, columnsOf } from '../../schemas/columns/columns.ts';
+import type { Column } from '../../schemas/columns/column.ts';
+import { columnsOf } from '../../schemas/columns/columns.ts';
 import { byLastSeen } from '../../schemas/columns/events.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
@@ -10,7 +11,7 @@ import type { CommandDefinition } from '../command.ts';
 import { serverErrorText, UsageError } from '../errors.ts';
 import { documentText, listOf, type OutputFormat, outputOf, typedName, typeName } from '../print/output.ts';
 import { Table } from '../print/table.ts';
-import { pathOf, type Selection, selectionsOf } from '../resources.ts';
+import { discoverSelections, pathOf, type Selection } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 export interface GetOptions {
@@ -52,7 +53,8 @@ export const command: CommandDefinition<GetOptions> = {
       ].join('\n'),
     );
   },
-  run: (session, args, options) => get(session, selectionsOf(args, 'get'), options),
+  run: async (session, args, options) =>
+    get(session, await discoverSelections(session, args, 'get'), options),
 };
 
 /** The options of commands that list. */

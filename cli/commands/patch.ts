@@ -5,7 +5,7 @@ import { orThrow } from '../../schemas/or-throw.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { changeText, outputOf } from '../print/output.ts';
-import { pathOf, selectionsOf } from '../resources.ts';
+import { discoverSelections, pathOf } from '../resources.ts';
 import type { Session } from '../session.ts';
 
 export interface PatchCommandOptions {
@@ -68,7 +68,7 @@ async function patch(session: Session, args: string[], options: PatchCommandOpti
   const output = outputOf(options.output, ['json', 'yaml', 'name']);
   const body = await bodyOf(session, options);
   const client = await session.client();
-  for (const { kind, names } of selectionsOf(args, 'patch')) {
+  for (const { kind, names } of await discoverSelections(session, args, 'patch')) {
     if (names.length === 0) throw new UsageError('resource(s) were provided, but no name was specified');
     for (const name of names) {
       const path = pathOf(kind, session.namespace, name);

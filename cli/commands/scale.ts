@@ -4,7 +4,7 @@ import { again } from '../change/again.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { changeText, outputOf } from '../print/output.ts';
-import { pathsOf, selectionsOf, withEach } from '../resources.ts';
+import { discoverSelections, pathsOf, withEach } from '../resources.ts';
 import { numberOf } from '../workloads/made.ts';
 
 interface ScaleCommandOptions {
@@ -49,7 +49,7 @@ export const command: CommandDefinition<ScaleCommandOptions> = {
       currentReplicas === undefined ? undefined : numberOf('current-replicas', currentReplicas);
     const client = await session.client();
     const named: { kind: Kind; path: string }[] = [];
-    for (const selection of selectionsOf(args, 'scale')) {
+    for (const selection of await discoverSelections(session, args, 'scale')) {
       const paths = await pathsOf(session, client, selection, options);
       if (!paths) throw new UsageError('resource(s) were provided, but no name was specified');
       named.push(...paths.map((path) => ({ kind: selection.kind, path })));

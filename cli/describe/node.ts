@@ -1,7 +1,7 @@
 // A node in words, laid out as kubectl does: what it is, what it has, and what its pods have been promised.
 
 import { ageOf } from '../../schemas/columns/age.ts';
-import { nodeRoles } from '../../schemas/columns/columns.ts';
+import { nodeRoles } from '../../schemas/columns/core.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

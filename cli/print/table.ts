@@ -1,7 +1,7 @@
 // Tables as `get` prints them. A table remembers the widths of its columns, so that rows printed later, while
 // watching, stand below those before.
 
-import type { Column } from '../../schemas/columns/columns.ts';
+import type { Column } from '../../schemas/columns/column.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { lengthOf, TABLE_TABS } from './tabs.ts';
 

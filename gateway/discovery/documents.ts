@@ -1,8 +1,9 @@
 // Discovery: which groups, versions and resources there are, in the form that a client asks for. Newer clients read it
 // all in two answers and cache those for hours; older ones ask for each version. Pure.
+import { byPriority } from '../../schemas/custom/custom-kind.ts';
 import { VERSION } from '../../schemas/version.ts';
 import type { ValueAnswer } from '../answers.ts';
-import { RESOURCES, type Resource } from './resources.ts';
+import type { Resource, Resources } from './resources.ts';
 
 /** The version of Kubernetes whose API this is like: clients compare it with their own. */
 const KUBERNETES = { major: '1', minor: '33' };
@@ -21,13 +22,13 @@ export function versionDocument(): object {
 }
 
 /** `/api` or `/apis`. */
-export function groupsAnswer(isCore: boolean, accept: string | undefined): ValueAnswer {
+export function groupsAnswer(served: Resources, isCore: boolean, accept: string | undefined): ValueAnswer {
   const form = aggregatedForm(accept);
-  const shown = [...RESOURCES.keys()].filter((groupVersion) => isCore === !groupVersion.includes('/'));
+  const shown = [...served.keys()].filter((groupVersion) => isCore === !groupVersion.includes('/'));
   if (form) {
     const items = groupsOf(shown).map(([name, versions]) => ({
       metadata: { name, creationTimestamp: null },
-      versions: versions.map((groupVersion) => aggregated(groupVersion)),
+      versions: versions.sort(byVersion).map((groupVersion) => aggregated(served, groupVersion)),
     }));
     const value = {
       kind: 'APIGroupDiscoveryList',
@@ -38,22 +39,23 @@ export function groupsAnswer(isCore: boolean, accept: string | undefined): Value
     return { value, type: `application/json;g=apidiscovery.k8s.io;v=${form};as=APIGroupDiscoveryList` };
   }
   if (isCore) return { value: { kind: 'APIVersions', versions: shown, serverAddressByClientCIDRs: [] } };
-  const groups = groupsOf(shown).map(([name]) => groupDocument(name));
+  const groups = groupsOf(shown).map(([name]) => groupDocument(served, name));
   return { value: { kind: 'APIGroupList', apiVersion: 'v1', groups } };
 }
 
 /** `/apis/<group>`; undefined when there is none. */
-export function groupDocument(name: string): object | undefined {
-  const versions = [...RESOURCES.keys()]
+export function groupDocument(served: Resources, name: string): object | undefined {
+  const versions = [...served.keys()]
     .filter((groupVersion) => groupVersion.startsWith(`${name}/`))
+    .sort(byVersion)
     .map((groupVersion) => ({ groupVersion, version: versionOf(groupVersion) }));
   if (versions.length === 0) return undefined;
   return { kind: 'APIGroup', apiVersion: 'v1', name, versions, preferredVersion: versions[0] };
 }
 
 /** `/api/v1` or `/apis/<group>/<version>`; undefined when there is none. */
-export function resourcesDocument(groupVersion: string): object | undefined {
-  const resources = RESOURCES.get(groupVersion);
+export function resourcesDocument(served: Resources, groupVersion: string): object | undefined {
+  const resources = served.get(groupVersion);
   return resources && { kind: 'APIResourceList', apiVersion: 'v1', groupVersion, resources };
 }
 
@@ -72,8 +74,8 @@ function groupsOf(groupVersions: readonly string[]): [string, string[]][] {
   return [...groups];
 }
 
-function aggregated(groupVersion: string) {
-  const all = RESOURCES.get(groupVersion)!;
+function aggregated(served: Resources, groupVersion: string) {
+  const all = served.get(groupVersion)!;
   const resources = all.filter(({ name }) => !name.includes('/'));
   return {
     version: versionOf(groupVersion),
@@ -109,4 +111,8 @@ function groupOf(groupVersion: string): string {
 
 function versionOf(groupVersion: string): string {
   return groupVersion.slice(groupVersion.indexOf('/') + 1);
+}
+
+function byVersion(left: string, right: string): number {
+  return byPriority(versionOf(left), versionOf(right));
 }

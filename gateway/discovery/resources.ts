@@ -1,6 +1,7 @@
 // What the API consists of: the kinds of the cluster, what beside them can be asked of them, and the reviews and
 // metrics that no object stands for. One table, from which every form of discovery is made.
-import { KINDS, type Kind } from '../../schemas/kinds.ts';
+import { resourceOf } from '../../schemas/kind.ts';
+import type { Kind } from '../../schemas/kinds.ts';
 import { METRICS_VERSION } from '../../schemas/usage.ts';
 
 /** As in Kubernetes' `APIResourceList`. */
@@ -27,7 +28,7 @@ type Part = Pick<Resource, 'kind' | 'group' | 'version' | 'verbs'>;
 const SCALE: Part = { kind: 'Scale', group: 'autoscaling', version: 'v1', verbs: ['get', 'patch', 'update'] };
 const STREAM = ['create', 'get'];
 
-/** What can be asked of objects beside themselves; their `status` is in the table below. */
+/** What can be asked of objects beside themselves, their status and their scale. */
 const PARTS: Readonly<Record<string, Readonly<Record<string, Part>>>> = {
   pods: {
     attach: { kind: 'PodAttachOptions', verbs: STREAM },
@@ -36,22 +37,7 @@ const PARTS: Readonly<Record<string, Readonly<Record<string, Part>>>> = {
     log: { kind: 'Pod', verbs: ['get'] },
     portforward: { kind: 'PodPortForwardOptions', verbs: STREAM },
   },
-  deployments: { scale: SCALE },
-  replicasets: { scale: SCALE },
-  statefulsets: { scale: SCALE },
 };
-/** Kinds whose status users may write, in part. */
-const OPEN_STATUS = ['pods', 'services'];
-const WITHOUT_STATUS = [
-  'controllerrevisions',
-  'configmaps',
-  'secrets',
-  'events',
-  'endpoints',
-  'endpointslices',
-  'priorityclasses',
-  'storageclasses',
-];
 
 const review = (kind: string): Resource => ({
   name: `${kind.toLowerCase()}s`,
@@ -74,26 +60,19 @@ const OTHERS: readonly (readonly [string, readonly Resource[]])[] = [
 ];
 
 /** Resources by `v1` or `apps/v1`, in the order in which clients are to prefer them. */
-export const RESOURCES: ReadonlyMap<string, readonly Resource[]> = (() => {
-  const found = new Map<string, Resource[]>();
-  for (const kind of KINDS) {
-    const those = found.get(kind.apiVersion) ?? [];
-    those.push(...resourcesOf(kind));
-    found.set(kind.apiVersion, those);
-  }
+export type Resources = ReadonlyMap<string, readonly Resource[]>;
+
+export function resourcesFor(kinds: readonly Kind[]): Resources {
+  const found = new Map<string, readonly Resource[]>();
+  for (const kind of kinds)
+    found.set(kind.apiVersion, [...(found.get(kind.apiVersion) ?? []), ...resourcesOf(kind)]);
   return new Map([...found, ...OTHERS]);
-})();
-
-const BY_PATH = new Map(KINDS.map((kind) => [`${kind.apiVersion}/${kind.plural}`, kind]));
-
-/** The kind that is served as `/apis/apps/v1/…/deployments`. */
-export function kindAt(groupVersion: string, plural: string): Kind | undefined {
-  return BY_PATH.get(`${groupVersion}/${plural}`);
 }
 
-function resourcesOf({ plural, singular, namespaced, kind, shortNames, categories }: Kind): Resource[] {
+function resourcesOf(served: Kind): Resource[] {
+  const { plural, singular, namespaced, kind, shortNames, categories, scale } = served;
   const own: Resource = {
-    name: plural,
+    name: resourceOf(served),
     singularName: singular,
     namespaced,
     kind,
@@ -101,10 +80,11 @@ function resourcesOf({ plural, singular, namespaced, kind, shortNames, categorie
     ...(shortNames.length > 0 && { shortNames }),
     ...(categories.length > 0 && { categories }),
   };
-  const status: Part = { kind, verbs: OPEN_STATUS.includes(plural) ? ['get', 'patch', 'update'] : ['get'] };
-  const parts = { ...PARTS[plural], ...(!WITHOUT_STATUS.includes(plural) && { status }) };
+  const status: Part = { kind, verbs: served.status === 'writable' ? ['get', 'patch', 'update'] : ['get'] };
+  const hasStatus = served.status !== 'none' && served.status !== 'inline';
+  const parts = { ...PARTS[plural], ...(scale && { scale: SCALE }), ...(hasStatus && { status }) };
   const beside = Object.entries(parts).map(([name, part]) => {
-    return { name: `${plural}/${name}`, singularName: '', namespaced, ...part };
+    return { name: `${own.name}/${name}`, singularName: '', namespaced, ...part };
   });
   return [own, ...beside];
 }

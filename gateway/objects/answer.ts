@@ -13,7 +13,7 @@ import { createObject, replaceObject } from './write.ts';
 export async function answerObjects(world: WatchWorld, asked: Asked, words: Words): Promise<Answer> {
   const { client, limits } = world;
   const { method, query } = asked;
-  const target = targetOf(words);
+  const target = await targetOf(words, client.kinds);
   if (target.part !== '') return answerPart(client, asked, target, limits);
   if (target.id.name !== '') {
     if (method === 'GET') return getObject(client, asked, target);

@@ -1,12 +1,8 @@
-// patch. A merge patch is the cluster's own and goes to it as it is. Any other is worked out here on the object as it
-// is now, and what comes of it is sent as a merge patch that counts only while the object is still that; otherwise it
-// is worked out anew, as kube-apiserver does.
+// PATCH, by the media type of its body.
 import type { Client } from '../../messaging/client/index.ts';
 import type { ApiAnswer } from '../../messaging/client/request.ts';
-import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { difference } from '../../schemas/patch/difference.ts';
-import { patched } from '../../schemas/patch/patched.ts';
 import type { ValueAnswer } from '../answers.ts';
 import type { GatewayLimits } from '../limits.ts';
 import { type Asked, mediaTypeOf } from '../request.ts';
@@ -32,26 +28,18 @@ export async function patchObject(
   const send = (body: unknown, resourceVersion?: string): Promise<ApiAnswer> =>
     door.ask('patch', target.id, { body, options: { ...options, resourceVersion } });
   if (type === MERGE) return written(asked, target, await send(patch, versionIn(patch)));
+  if (target.kind.resource && type.includes('strategic')) {
+    throw new TroupeError('UNSUPPORTED_MEDIA', 'custom resources do not support strategic merge patches');
+  }
   if (type === APPLY) {
     const owned = { ...options, serverSide: true, force: booleanOf(asked.query, 'force') };
     return written(asked, target, await door.ask('apply', target.id, { body: patch, options: owned }));
   }
-  for (let attempt = 1; ; attempt += 1) {
-    const current = (await door.ask('get', target.id)).value as KubeObject;
-    const wanted = patched(current, patch, type);
-    const isBound = wanted.metadata.resourceVersion !== current.metadata.resourceVersion;
-    try {
-      return written(asked, target, await send(bodyOf(current, wanted), wanted.metadata.resourceVersion));
-    } catch (error) {
-      if (!hasCode(error, 'CONFLICT') || isBound || attempt >= patchAttempts) throw error;
-    }
-  }
-}
-
-function bodyOf(current: KubeObject, wanted: KubeObject): object {
-  const { resourceVersion: _own, ...metadata } = wanted.metadata;
-  const { resourceVersion: _former, ...before } = current.metadata;
-  return difference({ ...current, metadata: before }, { ...wanted, metadata });
+  return written(
+    asked,
+    target,
+    await door.patch(target.id, { patch, type, options, attempts: patchAttempts }),
+  );
 }
 
 /** Who names a revision wants it to be the object's. */

@@ -20,7 +20,7 @@ export interface Table {
 
 /** The table of these objects. The metadata of their list, if there is one, is put in by who has it. */
 export function tableOf(
-  kind: Pick<Kind, 'plural'>,
+  kind: Kind,
   objects: readonly KubeObject[],
   { nowMs, includeObject = 'Metadata' }: TableOptions,
 ): Table {

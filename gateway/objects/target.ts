@@ -1,8 +1,10 @@
 // What a path of the API names: a kind, a namespace, an object, a part of it.
+
+import type { Discovery } from '../../messaging/client/discovery.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
-import { kindAt } from '../discovery/resources.ts';
+import { BUILT_IN } from '../../schemas/kinds.ts';
 
 export interface Target {
   readonly kind: Kind;
@@ -19,14 +21,15 @@ export type Words = Readonly<Record<string, string | undefined>>;
 const PARTS_OF_NAMESPACES = ['status', 'finalize'];
 
 /** Errors: `NOT_FOUND` for what is not served. */
-export function targetOf(words: Words): Target {
+export async function targetOf(words: Words, kinds: Discovery): Promise<Target> {
   const { group, version, namespace = '', plural = '', name = '', part = '' } = words;
   if (PARTS_OF_NAMESPACES.includes(plural) && name === '') {
-    return targetOf({ version, group, plural: 'namespaces', name: namespace, part: plural });
+    return targetOf({ version, group, plural: 'namespaces', name: namespace, part: plural }, kinds);
   }
-  const kind = kindAt(group === undefined ? version! : `${group}/${version}`, plural);
+  const groupVersion = group === undefined ? version! : `${group}/${version}`;
+  const kind = BUILT_IN.at(groupVersion, plural) ?? (await kinds.refresh()).at(groupVersion, plural);
   if (!kind || (namespace !== '' && !kind.namespaced)) throw unserved();
-  return { kind, id: { plural, namespace, name }, part };
+  return { kind, id: { plural: kind.plural, namespace, name }, part };
 }
 
 /** kubectl's words for it: it shows those of the server. */

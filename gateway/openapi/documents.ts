@@ -8,20 +8,38 @@ import { Schemas } from './schemas.ts';
 
 /** Made when they are first asked for, since codecs never change and walking them all takes a while. */
 const made = new WeakMap<readonly Kind[], Map<string, object>>();
+const hashed = new WeakMap<readonly Kind[], Map<string, number>>();
 
 /** What `/openapi/v3` answers. The address of a document changes with its content, so that clients may keep it. */
-export function openapiIndex(kinds: readonly Kind[]): object {
-  const paths = [...documentsOf(kinds)].map(([groupVersion, document]) => {
-    const path = `${groupVersion.includes('/') ? 'apis' : 'api'}/${groupVersion}`;
-    const hash = hashOf(JSON.stringify(document)).toString(16).toUpperCase();
-    return [path, { serverRelativeURL: `/openapi/v3/${path}?hash=${hash}` }];
-  });
+export function openapiIndex(kinds: readonly Kind[], custom: readonly Kind[] = []): object {
+  const hashes =
+    hashed.get(kinds) ??
+    new Map([...documentsOf(kinds)].map(([name, document]) => [name, hashOf(JSON.stringify(document))]));
+  hashed.set(kinds, hashes);
+  const paths = [...new Set([...kinds, ...custom].map(({ apiVersion }) => apiVersion))].map(
+    (groupVersion) => {
+      const path = `${groupVersion.includes('/') ? 'apis' : 'api'}/${groupVersion}`;
+      const revisions = custom
+        .filter(({ apiVersion }) => apiVersion === groupVersion)
+        .map(({ kind, revision }) => [kind, revision]);
+      const hash = hashOf(`${hashes.get(groupVersion)} ${revisions}`)
+        .toString(16)
+        .toUpperCase();
+      return [path, { serverRelativeURL: `/openapi/v3/${path}?hash=${hash}` }];
+    },
+  );
   return { paths: Object.fromEntries(paths) };
 }
 
 /** The document of `v1` or `apps/v1`; undefined when no kind is of that version. */
-export function openapiOf(groupVersion: string, kinds: readonly Kind[]): object | undefined {
-  return documentsOf(kinds).get(groupVersion);
+export function openapiOf(
+  groupVersion: string,
+  kinds: readonly Kind[],
+  custom: readonly Kind[] = [],
+): object | undefined {
+  return custom.length > 0
+    ? documentOf(groupVersion, [...kinds, ...custom])
+    : documentsOf(kinds).get(groupVersion);
 }
 
 function documentsOf(kinds: readonly Kind[]): ReadonlyMap<string, object> {

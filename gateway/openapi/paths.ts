@@ -24,12 +24,12 @@ const OBJECT = { get: 'get', put: 'put', patch: 'patch', delete: 'delete' } as c
 
 /** Path → methods. */
 export function pathsOf(
-  { apiVersion, kind, plural, namespaced }: Kind,
+  { apiVersion, kind, plural, resource = plural, namespaced }: Kind,
   schema: Schema,
 ): Record<string, Schema> {
   const [version, group = ''] = apiVersion.split('/').reverse();
   const base = `/${group ? 'apis' : 'api'}/${apiVersion}`;
-  const collection = `${base}/${namespaced ? 'namespaces/{namespace}/' : ''}${plural}`;
+  const collection = `${base}/${namespaced ? 'namespaces/{namespace}/' : ''}${resource}`;
   const operations = (actions: Readonly<Record<string, string>>) =>
     Object.fromEntries(
       Object.entries(actions).map(([method, action]) => [
@@ -39,7 +39,7 @@ export function pathsOf(
     );
   const parameters = namespaced ? [path('namespace')] : [];
   return {
-    ...(namespaced && { [`${base}/${plural}`]: operations({ get: 'list' }) }),
+    ...(namespaced && { [`${base}/${resource}`]: operations({ get: 'list' }) }),
     [collection]: { ...operations(COLLECTION), parameters },
     [`${collection}/{name}`]: { ...operations(OBJECT), parameters: [...parameters, path('name')] },
   };

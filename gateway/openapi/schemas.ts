@@ -1,7 +1,9 @@
 // The schemas of objects in OpenAPI's words, from what the codecs say of themselves. Every struct stands once, under
 // its name, and is referred to from there.
+
 import type { Kind } from '../../schemas/kinds.ts';
 import { type Description, describe } from '../../schemas/meta.ts';
+import { objectMeta } from '../../schemas/object.ts';
 import { strategyOf } from '../../schemas/patch/strategy.ts';
 
 export type Schema = Readonly<Record<string, unknown>>;
@@ -33,8 +35,18 @@ export class Schemas {
   }
 
   /** Puts a kind in; gives the reference to it. */
-  add({ codec, kind, apiVersion }: Kind): Schema {
+  add({ codec, kind, apiVersion, jsonSchema }: Kind): Schema {
     const [version, group = ''] = apiVersion.split('/').reverse();
+    if (jsonSchema) {
+      const [text, metadata] = [{ type: 'string' }, this.#field(describe(objectMeta))];
+      const properties = { apiVersion: text, kind: text, ...jsonSchema.properties, metadata };
+      return this.#put(kind, {
+        type: 'object',
+        ...jsonSchema,
+        properties,
+        'x-kubernetes-group-version-kind': [{ group, version, kind }],
+      });
+    }
     const of = describe(codec);
     return this.#struct(of, {
       ...(of.description !== undefined && { description: of.description }),

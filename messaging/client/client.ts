@@ -8,22 +8,21 @@ import type { PlacementReport } from '../../schemas/placement-report.ts';
 import type { MetricsList } from '../../schemas/usage.ts';
 import { sharedEnding } from '../ending.ts';
 import { HEADER } from '../envelope.ts';
-import type { ActorId } from '../identity.ts';
 import type { Clock } from '../ports.ts';
-import type { ByteStream, StreamVerb } from '../stream/index.ts';
 import { subjectsOf } from '../subjects.ts';
 import { checkedOptions, isDryRun } from '../verb-options.ts';
+import { Discovery } from './discovery.ts';
 import { Door } from './door.ts';
 import { FactStream } from './facts.ts';
+import { ActorRef, type TypedKind } from './handle.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { readList } from './listing.ts';
 import { PodRef } from './pod.ts';
+import { PodStreams } from './pod-streams.ts';
 import { RemoteConnection, RemoteProcess } from './remote.ts';
 import { ask, type Requester } from './request.ts';
 import { scaleOf } from './scale.ts';
-import { containerNamesOf, objectsOf, withNamespace, withoutTail } from './shapes.ts';
-import { anyOf } from './signals.ts';
-import { openVerb } from './streams.ts';
+import { objectsOf, withNamespace, withoutTail } from './shapes.ts';
 import { addressOf, collectionOf, kindNamed, targetOf } from './target.ts';
 import type {
   Applied,
@@ -66,6 +65,9 @@ export class Client implements AsyncDisposable {
   readonly clock: Clock;
   /** The same without its comforts, for programs that translate it into another protocol. */
   readonly door: Door;
+  /** The kinds that the cluster serves, custom ones included. */
+  readonly kinds: Discovery;
+  readonly #streams: PodStreams;
   readonly #requester: Requester;
   readonly #closing = sharedEnding();
   readonly #facts = new Set<FactStream>();
@@ -78,6 +80,8 @@ export class Client implements AsyncDisposable {
     const { onRepeat = () => {}, onWarning = () => {} } = options;
     const subjects = subjectsOf(cluster);
     this.#requester = { bus, clock, random, subjects, requestTimeoutMs, onRepeat, onWarning, signal };
+    this.kinds = new Discovery(this.#requester);
+    this.#streams = new PodStreams(this.#requester);
     this.door = new Door(this.#requester);
   }
 
@@ -107,7 +111,7 @@ export class Client implements AsyncDisposable {
 
   /** Changes parts of an object by a JSON merge patch (RFC 7386): null removes a field. */
   async patch(kind: string, name: string, patch: object, options: PatchOptions = {}): Promise<KubeObject> {
-    const id = targetOf(kindNamed(kind), name);
+    const id = targetOf(await this.kinds.named(kind), name);
     return (await ask(this.#requester, { verb: 'patch', id, body: patch, options })).value as KubeObject;
   }
 
@@ -116,7 +120,7 @@ export class Client implements AsyncDisposable {
    * that is gone at once is answered by a `Status` of kind Success. Errors: `NOT_FOUND`, `CONFLICT`.
    */
   async delete(kind: string, name: string, options: DeleteOptions = {}): Promise<KubeObject> {
-    const id = targetOf(kindNamed(kind), name);
+    const id = targetOf(await this.kinds.named(kind), name);
     const { dryRun, ...rest } = options;
     const body = { apiVersion: 'v1', kind: 'DeleteOptions', ...rest };
     try {
@@ -151,20 +155,22 @@ export class Client implements AsyncDisposable {
   }
 
   /** How many pods something with replicas has and is to have; with `replicas`, after it was told so. */
-  scale(kind: string, name: string, replicas?: number, options: ScaleOptions = {}): Promise<Scale> {
-    return scaleOf(this.#requester, targetOf(kindNamed(kind), name), replicas, options);
+  async scale(kind: string, name: string, replicas?: number, options: ScaleOptions = {}): Promise<Scale> {
+    return scaleOf(this.#requester, targetOf(await this.kinds.named(kind), name), replicas, options);
   }
 
   /** One object. `name` is `default/web`, or `web` in the namespace default. Errors: `NOT_FOUND`. */
   async get(kind: string, name: string, options: { resourceVersion?: string } = {}): Promise<KubeObject> {
-    const id = targetOf(kindNamed(kind), name);
+    const id = targetOf(await this.kinds.named(kind), name);
     return (await ask(this.#requester, { verb: 'get', id, options })).value as KubeObject;
   }
 
   /** All objects of a kind, or of a namespace, as of one revision. Errors: `GONE` when that has expired. */
   async list(kind: string, options: ListOptions & PageOptions = {}): Promise<ObjectList> {
     const { namespace, signal, ...rest } = options;
-    return (await readList(this.#requester, collectionOf(kind, namespace), rest, signal)).list;
+    return (
+      await readList(this.#requester, collectionOf(await this.kinds.named(kind), namespace), rest, signal)
+    ).list;
   }
 
   /**
@@ -174,13 +180,16 @@ export class Client implements AsyncDisposable {
    */
   watch(kind: string, options: WatchOptions = {}): AsyncIterable<WatchEvent> {
     checkedOptions('watch', options, WATCH_OPTIONS);
-    const { namespace, ...criteria } = options;
-    return watchObjects(this.#requester, collectionOf(kind, namespace), criteria);
+    return this.#watch(kind, options);
+  }
+
+  async *#watch(kind: string, { namespace, ...criteria }: WatchOptions): AsyncIterable<WatchEvent> {
+    yield* watchObjects(this.#requester, collectionOf(await this.kinds.named(kind), namespace), criteria);
   }
 
   /** What a container has written, as bytes in the order they came. `name` as in {@link Client.get}. */
   logs(name: string, options: LogOptions = {}): AsyncIterable<Uint8Array> {
-    return this.#logs(targetOf(kindNamed('pods'), name), options);
+    return this.#streams.logs(targetOf(kindNamed('pods'), name), options);
   }
 
   /**
@@ -197,7 +206,7 @@ export class Client implements AsyncDisposable {
   async exec(name: string, command: readonly string[], options: ExecOptions = {}): Promise<RemoteProcess> {
     const { signal, container, ...rest } = options;
     const body = { ...rest, command };
-    return new RemoteProcess(await this.#stream('exec', name, { body, container, signal }), options);
+    return new RemoteProcess(await this.#streams.stream('exec', name, { body, container, signal }), options);
   }
 
   /**
@@ -206,7 +215,10 @@ export class Client implements AsyncDisposable {
    */
   async attach(name: string, options: ExecOptions = {}): Promise<RemoteProcess> {
     const { signal, container, ...body } = options;
-    return new RemoteProcess(await this.#stream('attach', name, { body, container, signal }), options);
+    return new RemoteProcess(
+      await this.#streams.stream('attach', name, { body, container, signal }),
+      options,
+    );
   }
 
   /**
@@ -220,7 +232,7 @@ export class Client implements AsyncDisposable {
   async portForward(name: string, port: number, options: StreamOptions = {}): Promise<RemoteConnection> {
     const id = targetOf(kindNamed('pods'), name);
     checkedOptions('portForward', options, ['signal']);
-    return new RemoteConnection(await this.#open('portforward', id, { port }, options.signal));
+    return new RemoteConnection(await this.#streams.open('portforward', id, { port }, options.signal));
   }
 
   /** Why a pod is where it is, or nowhere: every node's verdict. Errors: `NOT_FOUND`. */
@@ -241,7 +253,10 @@ export class Client implements AsyncDisposable {
    */
   async usage(kind: 'pods' | 'nodes', options: UsageOptions = {}): Promise<MetricsList> {
     const { namespace, name, ...selectors } = options;
-    const id = name === undefined ? collectionOf(kind, namespace) : targetOf(kindNamed(kind), name);
+    const id =
+      name === undefined
+        ? collectionOf(await this.kinds.named(kind), namespace)
+        : targetOf(await this.kinds.named(kind), name);
     const { value } = await ask(this.#requester, { verb: 'usage', id, options: selectors });
     return value as MetricsList;
   }
@@ -264,6 +279,14 @@ export class Client implements AsyncDisposable {
     return new PodRef(this, targetOf(kindNamed('pods'), name));
   }
 
+  /** A typed handle on an object of a kind from `defineKind`. It need not exist. */
+  actor<Own extends KubeObject<any, any>, Event>(
+    { kind }: TypedKind<Own, Event>,
+    name: string,
+  ): ActorRef<Own, Event> {
+    return new ActorRef(this, kind, targetOf(kind, name));
+  }
+
   /** Ends its streams and open requests. The bus belongs to whoever made it. */
   async close(): Promise<void> {
     this.#closing.abort();
@@ -276,7 +299,10 @@ export class Client implements AsyncDisposable {
 
   async #write(verb: string, object: KubeObject, options: WriteOptions): Promise<Applied> {
     const { namespace, ...rest } = options;
-    const { id } = addressOf(object, namespace);
+    const kinds = await this.kinds.tableWith(
+      (table) => !object?.kind || !object.apiVersion || table.of(object),
+    );
+    const { id } = addressOf(object, namespace, kinds);
     if (id.name === '' && verb !== 'create') {
       throw new TroupeError('INVALID', 'metadata.name: Required value: name is required');
     }
@@ -285,52 +311,6 @@ export class Client implements AsyncDisposable {
     const result = answer.headers[HEADER.result] as Applied['result'] | undefined;
     const { value, warnings } = answer;
     return { object: value as KubeObject, result: result ?? 'configured', warnings };
-  }
-
-  async *#logs(id: ActorId, { signal, onOpen, ...body }: LogOptions) {
-    const container = body.container ?? (await this.#defaultContainer(id));
-    if (this.#closing.signal.aborted || signal?.aborted) return;
-    const stream = await this.#open('logs', id, { ...body, container }, signal);
-    try {
-      onOpen?.();
-      yield* stream.read('log');
-      await stream.done;
-    } finally {
-      stream.leave();
-    }
-  }
-
-  async #stream(
-    verb: StreamVerb,
-    name: string,
-    asked: { body: object; container: string | undefined; signal: AbortSignal | undefined },
-  ): Promise<ByteStream> {
-    const id = targetOf(kindNamed('pods'), name);
-    const container = asked.container ?? (await this.#defaultContainer(id));
-    return this.#open(verb, id, { ...asked.body, container }, asked.signal);
-  }
-
-  /** The stream ends with the client, and when `signal` is aborted. */
-  async #open(
-    verb: StreamVerb,
-    id: ActorId,
-    body: object,
-    signal: AbortSignal | undefined,
-  ): Promise<ByteStream> {
-    const either = anyOf(this.#closing.signal, signal);
-    try {
-      const stream = await openVerb(this.#requester, verb, id, body, either.signal);
-      stream.signal.addEventListener('abort', either.release);
-      return stream;
-    } catch (error) {
-      either.release();
-      throw error;
-    }
-  }
-
-  async #defaultContainer(id: ActorId): Promise<string | undefined> {
-    const { value } = await ask(this.#requester, { verb: 'get', id });
-    return containerNamesOf(value as KubeObject).default;
   }
 }
 

@@ -1,6 +1,10 @@
 // The public door as it is: every verb with its own options, each answer with its warnings, and changes after a
 // revision for as long as they are kept. A watch that lists again by itself is the Client's.
+
 import { hasCode } from '../../schemas/errors.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { difference } from '../../schemas/patch/difference.ts';
+import { patched } from '../../schemas/patch/patched.ts';
 import type { ActorId } from '../identity.ts';
 import type { Options } from '../verb-options.ts';
 import { type Listed, readList } from './listing.ts';
@@ -11,6 +15,16 @@ import { type WatchCriteria, watchStream } from './watch-stream.ts';
 export interface ChangesCriteria extends WatchCriteria {
   readonly resourceVersion: string;
 }
+
+export interface TypedPatch {
+  readonly patch: unknown;
+  /** A media type, such as `application/json-patch+json`. */
+  readonly type: string;
+  readonly options?: object;
+  readonly attempts?: number;
+}
+
+const PATCH_ATTEMPTS = 20;
 
 export class Door {
   readonly #requester: Requester;
@@ -27,6 +41,30 @@ export class Door {
     { body, options }: { body?: unknown; options?: object } = {},
   ): Promise<ApiAnswer> {
     return ask(this.#requester, { verb, id, body, options });
+  }
+
+  /**
+   * Applies a patch of any media type to the current object, and sends the difference as a merge patch at that
+   * revision. It starts again when the object has changed meanwhile. Errors: `CONFLICT` after `attempts` tries.
+   */
+  async patch(
+    id: ActorId,
+    { patch, type, options, attempts = PATCH_ATTEMPTS }: TypedPatch,
+  ): Promise<ApiAnswer> {
+    for (let attempt = 1; ; attempt += 1) {
+      const current = (await this.ask('get', id)).value as KubeObject;
+      const wanted = patched(current, patch, type);
+      const { resourceVersion } = wanted.metadata;
+      try {
+        return await this.ask('patch', id, {
+          body: bodyOf(current, wanted),
+          options: { ...options, resourceVersion },
+        });
+      } catch (error) {
+        const isPinned = resourceVersion !== current.metadata.resourceVersion;
+        if (!hasCode(error, 'CONFLICT') || isPinned || attempt >= attempts) throw error;
+      }
+    }
   }
 
   /** All pages of one snapshot; with a `limit`, one page. */
@@ -63,4 +101,10 @@ export class Door {
       failures += 1;
     }
   }
+}
+
+function bodyOf(current: KubeObject, wanted: KubeObject): object {
+  const { resourceVersion: _own, ...metadata } = wanted.metadata;
+  const { resourceVersion: _former, ...before } = current.metadata;
+  return difference({ ...current, metadata: before }, { ...wanted, metadata });
 }

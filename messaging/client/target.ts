@@ -1,14 +1,15 @@
 // From the words a user has for an object (`pod`, `default/web`) to its identity.
+
 import { TroupeError } from '../../schemas/errors.ts';
-import { findKind, type Kind, kindOf } from '../../schemas/kinds.ts';
+import { BUILT_IN, type Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ActorId } from '../identity.ts';
 
 export const DEFAULT_NAMESPACE = 'default';
 
 /** The kind meant by `po`, `pod`, `pods` or `Pod`. Errors: `UNSUPPORTED`. */
-export function kindNamed(word: string): Kind {
-  const kind = findKind(word);
+export function kindNamed(word: string, kinds = BUILT_IN): Kind {
+  const kind = kinds.find(word);
   if (!kind) throw new TroupeError('UNSUPPORTED', `the server doesn't have a resource type "${word}"`);
   return kind;
 }
@@ -23,15 +24,18 @@ export function targetOf(kind: Kind, name: string): ActorId {
 }
 
 /** All of a kind, or of a namespace. */
-export function collectionOf(word: string, namespace = ''): ActorId {
-  const kind = kindNamed(word);
+export function collectionOf(kind: Kind, namespace = ''): ActorId {
   return { plural: kind.plural, namespace: kind.namespaced ? namespace : '', name: '' };
 }
 
 /**
  * The identity an object gives itself. Errors: `UNSUPPORTED` for a kind nobody knows, `BAD_REQUEST` for none.
  */
-export function addressOf(object: KubeObject, namespace = DEFAULT_NAMESPACE): { kind: Kind; id: ActorId } {
+export function addressOf(
+  object: KubeObject,
+  namespace = DEFAULT_NAMESPACE,
+  kinds = BUILT_IN,
+): { kind: Kind; id: ActorId } {
   if (typeof object !== 'object' || object === null || Array.isArray(object)) {
     throw new TroupeError('BAD_REQUEST', 'an object was expected, with apiVersion and kind');
   }
@@ -40,7 +44,7 @@ export function addressOf(object: KubeObject, namespace = DEFAULT_NAMESPACE): { 
     const name = field === 'kind' ? 'Kind' : field;
     throw new TroupeError('BAD_REQUEST', `Object '${name}' is missing in '${shorten(object)}'`);
   }
-  const kind = kindOf(object);
+  const kind = kinds.of(object);
   if (!kind) {
     const text = `no matches for kind "${object.kind}" in version "${object.apiVersion}"`;
     throw new TroupeError('UNSUPPORTED', text);

@@ -2,7 +2,7 @@
 import type { Event } from '../event.ts';
 import type { KubeObject } from '../object.ts';
 import { ageOf } from './age.ts';
-import type { Column } from './columns.ts';
+import type { Column } from './column.ts';
 
 export const EVENT: readonly Column[] = [
   { header: 'Last Seen', cell: (event: Event, nowMs) => ageOf(lastSeen(event), nowMs) },

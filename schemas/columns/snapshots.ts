@@ -3,7 +3,7 @@ import type { VolumeSnapshot } from '../volume/snapshot.ts';
 import type { SnapshotClass } from '../volume/snapshot-class.ts';
 import type { SnapshotContent } from '../volume/snapshot-content.ts';
 import { ageOf } from './age.ts';
-import type { Column } from './columns.ts';
+import type { Column } from './column.ts';
 
 const text = (value: unknown) => (value === undefined ? '' : String(value));
 

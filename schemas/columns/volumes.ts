@@ -2,9 +2,10 @@
 import type { KubeObject } from '../object.ts';
 import { shortModes } from '../volume/access-modes.ts';
 import type { VolumeClaim } from '../volume/claim.ts';
+import { isDefaultClass } from '../volume/default-class.ts';
 import type { PersistentVolume } from '../volume/persistent-volume.ts';
-import { isDefaultClass, type StorageClass } from '../volume/storage-class.ts';
-import type { Column } from './columns.ts';
+import type { StorageClass } from '../volume/storage-class.ts';
+import type { Column } from './column.ts';
 
 const UNSET = '<unset>';
 

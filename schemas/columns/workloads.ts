@@ -12,7 +12,7 @@ import type { Replicated } from '../workload/pod-template.ts';
 import type { ReplicaSet } from '../workload/replica-set.ts';
 import type { StatefulSet } from '../workload/stateful-set.ts';
 import { ageOf, humanDuration } from './age.ts';
-import type { Column } from './columns.ts';
+import type { Column } from './column.ts';
 
 export function selectorText({ spec }: KubeObject): string {
   return formatSelector(orThrow(selectorOf((spec as unknown as Replicated).selector))) || '<none>';

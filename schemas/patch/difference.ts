@@ -1,5 +1,5 @@
 // What leads from one object to another, as a JSON merge patch (RFC 7386). Pure.
-import { sameJson } from '../../actors/kernel/merge.ts';
+import { sameJson } from '../same-json.ts';
 
 type Json = Record<string, unknown>;
 

@@ -1,6 +1,7 @@
 // JSON patch, RFC 6902: a list of operations, of which all succeed or none is done.
-import { sameJson } from '../../actors/kernel/merge.ts';
+
 import { TroupeError } from '../errors.ts';
+import { sameJson } from '../same-json.ts';
 import { isPlainObject } from '../shape.ts';
 import { MAX_DEPTH } from '../validate.ts';
 

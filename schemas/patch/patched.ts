@@ -1,9 +1,10 @@
 // What a PATCH makes of an object, by the type of its body. Pure: whether the result may be stored is asked afterwards.
-import { mergePatch } from '../../actors/kernel/merge.ts';
+
 import { TroupeError } from '../errors.ts';
 import type { KubeObject } from '../object.ts';
 import { isPlainObject } from '../shape.ts';
 import { jsonPatch } from './json-patch.ts';
+import { mergePatch } from './merge-patch.ts';
 import { strategicPatch } from './strategic.ts';
 
 /** The types of patches that are taken, and how each is done. */

@@ -26,10 +26,8 @@ const descriptions = new Map<string, Description | undefined>();
 /** A changed copy of the object. Errors: `BAD_REQUEST`, naming the field. */
 export function strategicPatch(current: KubeObject, patch: Json): unknown {
   const type = `${current.apiVersion}/${current.kind}`;
-  if (!descriptions.has(type)) {
-    const codec = kindOf(current)?.codec;
-    descriptions.set(type, codec && describe(codec));
-  }
+  const codec = kindOf(current)?.codec;
+  if (codec && !descriptions.has(type)) descriptions.set(type, describe(codec));
   return mergedObject(current, patch, descriptions.get(type), '');
 }
 

@@ -1,4 +1,5 @@
 // The kind Pod.
+import { POD } from '../columns/core.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { type KubeObject, objectOf } from '../object.ts';
@@ -18,6 +19,8 @@ export const podKind: Kind = {
   shortNames: ['po'],
   namespaced: true,
   categories: ['all'],
+  columns: POD,
+  status: 'writable',
   codec: meta(
     objectOf('Pod', 'v1', podSpec, podStatus),
     'Containers that run on one node and share one address.',

@@ -1,7 +1,9 @@
 // The kind EndpointSlice, discovery.k8s.io/v1: a part of the endpoints of a Service. What proxies and name servers
 // follow.
+
 import type * as t from 'io-ts';
 import { isAddress, specialAddressErrors } from '../addresses.ts';
+import { ENDPOINT_SLICE } from '../columns/core.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -98,6 +100,8 @@ export const endpointSliceKind: Kind = {
   shortNames: [],
   namespaced: true,
   categories: [],
+  columns: ENDPOINT_SLICE,
+  status: 'none',
   codec: meta(endpointSlice, 'Where pods of a Service are: one of several lists.'),
   defaults: (object: EndpointSlice) => {
     for (const port of object.ports ?? []) {

@@ -1,7 +1,9 @@
 // The kind Endpoints, v1: where a Service's packets go, in the older of Kubernetes' two forms. Of a Service with a
 // selector the cluster writes it, of one without its user does.
+
 import type * as t from 'io-ts';
 import { isAddress, NOT_ADDRESS, specialAddressErrors } from '../addresses.ts';
+import { ENDPOINTS } from '../columns/core.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -69,6 +71,8 @@ export const endpointsKind: Kind = {
   shortNames: ['ep'],
   namespaced: true,
   categories: [],
+  columns: ENDPOINTS,
+  status: 'none',
   codec: meta(endpoints, 'Where the pods of a Service are. EndpointSlices say the same, also of many.'),
   defaults: (object: Endpoints) => {
     for (const { ports = [] } of object.subsets ?? []) for (const port of ports) port.protocol ||= 'TCP';

@@ -1,4 +1,5 @@
 // The kind Service, v1: a name and an address for a set of pods that never change while the Service lives.
+import { SERVICE } from '../columns/core.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { serviceNameErrors } from '../names.ts';
@@ -18,6 +19,8 @@ export const serviceKind: Kind = {
   shortNames: ['svc'],
   namespaced: true,
   categories: ['all'],
+  columns: SERVICE,
+  status: 'writable',
   codec: meta(
     objectOf('Service', 'v1', serviceSpec, serviceStatus),
     'A stable name and IP address for the selected pods.',

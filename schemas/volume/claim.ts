@@ -1,6 +1,9 @@
 // The kind PersistentVolumeClaim, v1: a request for a volume that outlives the pods that use it.
+
 import type * as t from 'io-ts';
 import { changesOf, listed } from '../changes.ts';
+import { age, name } from '../columns/column.ts';
+import { CLAIM, VOLUME_MODE } from '../columns/volumes.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -45,6 +48,7 @@ export const claimKind: Kind = {
   shortNames: ['pvc'],
   namespaced: true,
   categories: [],
+  columns: [name, ...CLAIM, age, VOLUME_MODE],
   codec: meta(
     objectOf('PersistentVolumeClaim', 'v1', claimSpec, claimStatus),
     'A request for storage; pods mount the volume bound to it.',

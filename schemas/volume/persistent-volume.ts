@@ -1,5 +1,8 @@
 // The kind PersistentVolume, v1: storage that outlives the pods that use it.
+
 import type * as t from 'io-ts';
+import { age, name } from '../columns/column.ts';
+import { VOLUME, VOLUME_MODE } from '../columns/volumes.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { type KubeObject, objectOf } from '../object.ts';
@@ -98,6 +101,7 @@ export const volumeKind: Kind = {
   shortNames: ['pv'],
   namespaced: false,
   categories: [],
+  columns: [name, ...VOLUME, age, VOLUME_MODE],
   codec: meta(
     objectOf('PersistentVolume', 'v1', volumeSpec, volumeStatus),
     'Storage that outlives the pods that use it.',

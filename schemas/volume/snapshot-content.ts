@@ -1,5 +1,8 @@
 // The kind VolumeSnapshotContent, snapshot.storage.k8s.io/v1: a snapshot as it lies on the storage of a CSI driver.
+
 import type * as t from 'io-ts';
+import { age, name } from '../columns/column.ts';
+import { SNAPSHOT_CONTENT } from '../columns/snapshots.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -63,6 +66,7 @@ export const snapshotContentKind: Kind = {
   shortNames: ['vsc', 'vscs'],
   namespaced: false,
   categories: [],
+  columns: [name, ...SNAPSHOT_CONTENT, age],
   codec: meta(
     objectOf('VolumeSnapshotContent', SNAPSHOT_API, contentSpec, contentStatus),
     'The snapshot in the storage system that backs a VolumeSnapshot.',

@@ -1,6 +1,9 @@
 // The kind VolumeSnapshot, snapshot.storage.k8s.io/v1: what a volume held at a moment, taken of a claim or there
 // already.
+
 import type * as t from 'io-ts';
+import { age, name } from '../columns/column.ts';
+import { SNAPSHOT } from '../columns/snapshots.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -61,6 +64,7 @@ export const snapshotKind: Kind = {
   shortNames: ['vs'],
   namespaced: true,
   categories: [],
+  columns: [name, ...SNAPSHOT, age],
   codec: meta(
     objectOf('VolumeSnapshot', SNAPSHOT_API, snapshotSpec, snapshotStatus),
     'A request for a point-in-time copy of a volume.',

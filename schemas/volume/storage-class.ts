@@ -1,5 +1,8 @@
 // The kind StorageClass, storage.k8s.io/v1: a sort of storage by name, and who makes volumes of it.
+
 import { changesOf } from '../changes.ts';
+import { age } from '../columns/column.ts';
+import { CLASS } from '../columns/volumes.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -7,6 +10,7 @@ import { qualifiedNameErrors } from '../names.ts';
 import { type KubeObject, objectMeta } from '../object.ts';
 import { anyText, choice, flag, text } from '../scalars.ts';
 import { list, map, struct } from '../shape.ts';
+import { isDefaultClass } from './default-class.ts';
 
 export interface StorageClass extends KubeObject {
   provisioner: string;
@@ -19,8 +23,6 @@ export interface StorageClass extends KubeObject {
 }
 
 const API_VERSION = 'storage.k8s.io/v1';
-/** On the class of claims that name none. */
-export const DEFAULT_CLASS = 'storageclass.kubernetes.io/is-default-class';
 /** The provisioner of classes whose volumes are made by people. */
 export const NO_PROVISIONER = 'kubernetes.io/no-provisioner';
 
@@ -73,6 +75,8 @@ export const storageClassKind: Kind = {
   shortNames: ['sc'],
   namespaced: false,
   categories: [],
+  columns: [...CLASS, age],
+  status: 'none',
   codec: meta(storageClass, 'A sort of storage, and who makes volumes of it.'),
   defaults: (object: StorageClass) => {
     object.reclaimPolicy ||= 'Delete';
@@ -96,10 +100,6 @@ function checkClassUpdate(before: StorageClass, after: StorageClass, findings: F
   if (!isSame('volumeBindingMode')) {
     findings.invalid('volumeBindingMode', after.volumeBindingMode, 'field is immutable');
   }
-}
-
-export function isDefaultClass({ metadata }: KubeObject): boolean {
-  return metadata.annotations?.[DEFAULT_CLASS] === 'true';
 }
 
 /** The class of claims that name none: of several the newest, as in Kubernetes. */

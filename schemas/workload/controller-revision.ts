@@ -1,6 +1,9 @@
 // The kind ControllerRevision, apps/v1: a template that a DaemonSet or StatefulSet has had, to go back to.
+
 import type * as t from 'io-ts';
 import { changesOf } from '../changes.ts';
+import { age, name } from '../columns/column.ts';
+import { WORKLOADS } from '../columns/workloads.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { type KubeObject, objectMeta } from '../object.ts';
@@ -28,6 +31,8 @@ export const controllerRevisionKind: Kind = {
   shortNames: [],
   namespaced: true,
   categories: [],
+  columns: [name, ...WORKLOADS.revision, age],
+  status: 'none',
   codec: meta(controllerRevision, 'A template that a DaemonSet or StatefulSet has had.'),
   updateRules: (before: ControllerRevision, after: ControllerRevision, findings) => {
     if (changesOf(before.data, after.data, '').length > 0) {

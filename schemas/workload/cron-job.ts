@@ -1,5 +1,8 @@
 // The kind CronJob, batch/v1: a Job again and again.
+
 import type * as t from 'io-ts';
+import { age, name } from '../columns/column.ts';
+import { WORKLOADS } from '../columns/workloads.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -58,6 +61,7 @@ export const cronJobKind: Kind = {
   shortNames: ['cj'],
   namespaced: true,
   categories: ['all'],
+  columns: [name, ...WORKLOADS.cronJob, age, ...WORKLOADS.template],
   codec: meta(
     objectOf('CronJob', 'batch/v1', cronJobSpec, cronJobStatus),
     'A Job at each time of a schedule.',

@@ -1,5 +1,8 @@
 // The kind DaemonSet, apps/v1: one pod on every node that its template fits.
+
 import type * as t from 'io-ts';
+import { age, name } from '../columns/column.ts';
+import { WORKLOADS } from '../columns/workloads.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -93,6 +96,7 @@ export const daemonSetKind: Kind = {
   shortNames: ['ds'],
   namespaced: true,
   categories: ['all'],
+  columns: [name, ...WORKLOADS.daemonSet, age, ...WORKLOADS.template],
   codec: meta(
     objectOf('DaemonSet', 'apps/v1', daemonSetSpec, daemonSetStatus),
     'Runs one pod on every eligible node.',

@@ -1,7 +1,11 @@
 // The kind Deployment, apps/v1: pods of a template that may change, with a ReplicaSet for each template it has had.
+
 import type * as t from 'io-ts';
+import { age, name } from '../columns/column.ts';
+import { WORKLOADS } from '../columns/workloads.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
+import { REPLICAS } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
 import { type KubeObject, objectOf } from '../object.ts';
@@ -94,6 +98,8 @@ export const deploymentKind: Kind = {
   shortNames: ['deploy'],
   namespaced: true,
   categories: ['all'],
+  columns: [name, ...WORKLOADS.deployment, age, ...WORKLOADS.template],
+  scale: REPLICAS,
   codec: meta(
     objectOf('Deployment', 'apps/v1', deploymentSpec, deploymentStatus),
     'Pods of one template, replaced a few at a time when the template changes.',

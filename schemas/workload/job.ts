@@ -1,6 +1,9 @@
 // The kind Job, batch/v1: pods that are to come to an end, and succeed.
+
 import type * as t from 'io-ts';
 import { changesOf } from '../changes.ts';
+import { age, name } from '../columns/column.ts';
+import { WORKLOADS } from '../columns/workloads.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -50,6 +53,7 @@ export const jobKind: Kind = {
   shortNames: [],
   namespaced: true,
   categories: ['all'],
+  columns: [name, ...WORKLOADS.job, age, ...WORKLOADS.template],
   codec: meta(
     objectOf('Job', 'batch/v1', jobSpec, jobStatus),
     'Runs pods until a given number of them succeed.',

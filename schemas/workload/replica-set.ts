@@ -1,6 +1,10 @@
 // The kind ReplicaSet, apps/v1: so many pods of one template.
+
 import type * as t from 'io-ts';
+import { age, name } from '../columns/column.ts';
+import { WORKLOADS } from '../columns/workloads.ts';
 import type { Kind } from '../kind.ts';
+import { REPLICAS } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { type KubeObject, objectOf } from '../object.ts';
 import { choice, int32, text, time } from '../scalars.ts';
@@ -44,6 +48,8 @@ export const replicaSetKind: Kind = {
   shortNames: ['rs'],
   namespaced: true,
   categories: ['all'],
+  columns: [name, ...WORKLOADS.replicaSet, age, ...WORKLOADS.template],
+  scale: REPLICAS,
   codec: meta(
     objectOf('ReplicaSet', 'apps/v1', replicaSetSpec, replicaSetStatus),
     'Maintains a number of pods from one template. A Deployment creates one for each revision.',

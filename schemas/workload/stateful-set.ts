@@ -1,6 +1,10 @@
 // The kind StatefulSet, apps/v1: pods that keep their names, and each its own storage.
+
 import type * as t from 'io-ts';
+import { age, name } from '../columns/column.ts';
+import { WORKLOADS } from '../columns/workloads.ts';
 import type { Kind } from '../kind.ts';
+import { REPLICAS } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { type KubeObject, objectOf, templateMeta } from '../object.ts';
 import { anyText, choice, int32, intOrString, text, time } from '../scalars.ts';
@@ -117,6 +121,8 @@ export const statefulSetKind: Kind = {
   shortNames: ['sts'],
   namespaced: true,
   categories: ['all'],
+  columns: [name, ...WORKLOADS.statefulSet, age, ...WORKLOADS.template.slice(0, 2)],
+  scale: REPLICAS,
   codec: meta(
     objectOf('StatefulSet', 'apps/v1', statefulSetSpec, statefulSetStatus),
     'Runs pods with stable names and per-pod storage.',

@@ -1,10 +1,9 @@
 // The real kubectl with a cluster that `troupe up` started, as somebody uses it who knows Kubernetes.
-import { spawn } from 'node:child_process';
+
 import { readFile, stat } from 'node:fs/promises';
-import path from 'node:path';
 import { placeOf } from '../../cli/up/place.ts';
-import { kubectl } from '../support/kubectl.ts';
-import { type CommandResult, type RealCluster, startRealCluster } from '../support/real-cluster.ts';
+import { kubectlFor, rowsOf } from '../support/kubectl-run.ts';
+import { type RealCluster, startRealCluster } from '../support/real-cluster.ts';
 
 let cluster: RealCluster;
 beforeAll(async () => {
@@ -14,42 +13,7 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
-/** Lines of words, as a table has them. */
-const rowsOf = (text: string) =>
-  text
-    .trimEnd()
-    .split('\n')
-    .map((line) => line.trim().split(/ {2,}/));
-
-/** Runs kubectl to its end, which it has to come to within 20 s; `input` is what it reads. */
-function run(line: string, input = ''): Promise<CommandResult> {
-  const { directory } = cluster;
-  const words = [
-    '--kubeconfig',
-    placeOf(directory).kubeconfig,
-    '--cache-dir',
-    path.join(directory, 'kubectl'),
-  ];
-  return new Promise((resolve, reject) => {
-    const env = { PATH: process.env.PATH, HOME: directory };
-    const child = spawn(kubectl, [...words, ...line.split(' ')], { env, timeout: 20_000 });
-    const said = { stdout: '', stderr: '' };
-    for (const name of ['stdout', 'stderr'] as const) {
-      child[name].setEncoding('utf8').on('data', (text: string) => {
-        said[name] += text;
-      });
-    }
-    child.once('error', reject);
-    child.once('close', (code) => resolve({ code: code ?? 128, ...said }));
-    child.stdin.end(input);
-  });
-}
-
-async function output(line: string, input?: string): Promise<string> {
-  const { code, stdout, stderr } = await run(line, input);
-  if (code !== 0) throw new Error(`kubectl ${line} ended with ${code}: ${stderr}`);
-  return stdout;
-}
+const { run, output } = kubectlFor(() => cluster);
 
 test('the kubeconfig is private and found by troupe', async () => {
   const { kubeconfig } = placeOf(cluster.directory);

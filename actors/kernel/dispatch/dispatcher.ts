@@ -7,9 +7,9 @@
 // its own record changes and when a host takes over its shard, which is why the queue need not survive a crash.
 
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
 import type { ActorDefinition } from '../definition.ts';
 import { backOff, type KernelLimits } from '../limits.ts';
-import { sameJson } from '../merge.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { Router } from '../router.ts';
 import type { Change, Seen, View } from '../view.ts';

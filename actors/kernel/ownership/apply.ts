@@ -6,8 +6,9 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import { type Description, describe } from '../../../schemas/meta.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
 import { validate } from '../../../schemas/validate.ts';
-import { LAST_APPLIED, lastApplied, sameJson, withLastApplied } from '../merge.ts';
+import { LAST_APPLIED, lastApplied, withLastApplied } from '../merge.ts';
 import { type Owner, ownersOf, pathText, withOwners } from './managed-fields.ts';
 import { BETWEEN, type Fields, fieldsOf, merged, without } from './parts.ts';
 

@@ -1,7 +1,8 @@
 // `defineKind`: builds the definition of a kind from its schema, machine and effects.
 
 import type * as t from 'io-ts';
-import type { AnyEventObject, AnyStateMachine, ContextFrom, StateMachine, StateValueFrom } from 'xstate';
+import type { AnyEventObject, AnyStateMachine, ContextFrom, StateValueFrom } from 'xstate';
+import type { TypedKind } from '../../../messaging/client/handle.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
@@ -9,11 +10,8 @@ import { validateUpdate } from '../../../schemas/validate.ts';
 import type { ActorDefinition, EffectScope } from '../definition.ts';
 import type { Observe } from '../dispatch/observation.ts';
 import { writeObjects } from '../dispatch/writes.ts';
-
-type ActionOf<M> =
-  M extends StateMachine<any, any, any, any, infer Action, any, any, any, any, any, any, any, any, any>
-    ? Action
-    : never;
+import type { ActionOf } from './machine-types.ts';
+import { fromUserOptions, type ObjectOf, type UserKindOptions } from './user-kind.ts';
 
 /** The scope of an effect, with the object typed as in the machine's context. */
 export type ScopeOf<M extends AnyStateMachine> = Omit<EffectScope, 'object'> & Pick<ContextFrom<M>, 'object'>;
@@ -40,13 +38,38 @@ export interface KindOptions<M extends AnyStateMachine>
   readonly observe?: Observe<ContextFrom<M>>;
 }
 
-export function defineKind<M extends AnyStateMachine>(options: KindOptions<M>): ActorDefinition {
-  const { schema, events, effects, ...rest } = options;
+/** Defines a built-in kind, whose schema has Kubernetes' defaults and validation. */
+export function defineKind<M extends AnyStateMachine>(options: KindOptions<M>): ActorDefinition;
+/**
+ * Defines a kind whose objects are actors: an io-ts codec for the spec and an xstate machine for the behaviour. Run
+ * it with `startCluster({ definitions })`, or with `hostKinds()` in a running cluster.
+ *
+ * Errors: `INVALID` for a bad option, or an xstate feature that cannot work on a stored actor.
+ *
+ * @example
+ * const Lamp = defineKind({
+ *   group: 'example.dev', version: 'v1', kind: 'Lamp',
+ *   spec: t.type({ watts: t.number }),
+ *   events: t.type({ type: t.literal('toggle') }),
+ *   machine: createMachine({ initial: 'off', states: { off: { on: { toggle: 'on' } }, on: {} } }),
+ * });
+ */
+export function defineKind<
+  Spec extends t.Mixed,
+  M extends AnyStateMachine,
+  Event = never,
+  Status = { phase: StateValueFrom<M> },
+>(
+  options: UserKindOptions<Spec, M, Event, Status>,
+): ActorDefinition & TypedKind<ObjectOf<Spec, Status>, Event>;
+export function defineKind(options: KindOptions<any> | UserKindOptions<any, any, any, any>): ActorDefinition {
+  const { schema, events, effects, ...rest } = 'schema' in options ? options : fromUserOptions(options);
+  const article = /^[AEIOU]/.test(schema.kind) ? 'an' : 'a';
   return {
     kind: schema,
     decodeEvent(value) {
-      if (events) return decodeOrThrow(events, value, `an event for a ${schema.kind}`);
-      throw new TroupeError('BAD_REQUEST', `a ${schema.kind} accepts only the verbs of the API`);
+      if (events) return decodeOrThrow(events, value, `an event for ${article} ${schema.kind}`);
+      throw new TroupeError('BAD_REQUEST', `${article} ${schema.kind} accepts only the verbs of the API`);
     },
     effects: { note: async (occurrence, scope) => void scope.note(occurrence), writeObjects, ...effects },
     checkUpdate: (before, after) => void orThrow(validateUpdate(before, after, schema)),

@@ -1,12 +1,22 @@
 // Types and declared actions for the `setup()` of a kind's machine, so that it needs no casts.
 
+import type { StateMachine } from 'xstate';
 import type { ErrorCode } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import type { Occurrence } from '../definition.ts';
 import type { DependentsOutdated } from '../dispatch/writes.ts';
+
+/** The current objects of `owns` and `watches`. Sent when they, the spec or the state change. */
+export interface RelatedChanged {
+  readonly type: 'related.changed';
+  readonly children: readonly KubeObject<any, any>[];
+  readonly watched: readonly KubeObject<any, any>[];
+}
 
 /** Events that the kernel sends to every machine. */
 export type KernelEvent =
   | DependentsOutdated
+  | RelatedChanged
   | { readonly type: 'object.created' }
   | { readonly type: 'object.changed' }
   | { readonly type: 'object.statusChanged' }
@@ -65,3 +75,9 @@ export function transitionsBetween<const State extends string>(states: readonly 
       .filter((target) => target !== state)
       .map((target) => ({ target, guard: { type: 'is' as const, params: target } }));
 }
+
+/** The named actions of a machine, each with the type of its parameters. */
+export type ActionOf<M> =
+  M extends StateMachine<any, any, any, any, infer Action, any, any, any, any, any, any, any, any, any>
+    ? Action
+    : never;

@@ -4,8 +4,10 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { NodeSpec } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
 import { isTooDeep } from '../../../schemas/validate.ts';
-import { applyDocument, mergePatch, sameJson } from '../../kernel/merge.ts';
+import { applyDocument } from '../../kernel/merge.ts';
 import { forbidden } from './words.ts';
 
 /** Labels in Kubernetes' own domains that kubelets set. */

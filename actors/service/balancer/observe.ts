@@ -3,12 +3,12 @@
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { configMapKind } from '../../../schemas/config-map.ts';
 import { nodeKind } from '../../../schemas/node.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
 import { type EndpointSlice, isStaying } from '../../../schemas/service/endpoint-slice.ts';
 import { serviceKind } from '../../../schemas/service/kind.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { ViewIndex } from '../../kernel/dispatch/view-index.ts';
 import type { Watch } from '../../kernel/dispatch/watch.ts';
-import { sameJson } from '../../kernel/merge.ts';
 import type { View } from '../../kernel/view.ts';
 import { CLAIM_PLURALS, claimIn, claimKey, isSameService } from '../claim-key.ts';
 import { slicesOf } from '../endpoints/observe.ts';

@@ -1,9 +1,10 @@
 // What the Endpoint set of a Service should be: its own subsets, and the writes that update its EndpointSlices. Pure.
+
+import { sameJson } from '../../../schemas/same-json.ts';
 import { type EndpointSlice, endpointSliceKind } from '../../../schemas/service/endpoint-slice.ts';
 import type { Endpoints } from '../../../schemas/service/endpoints.ts';
 import type { Service } from '../../../schemas/service/kind.ts';
 import { createObject, deleteObject, type Write } from '../../kernel/dispatch/writes.ts';
-import { sameJson } from '../../kernel/merge.ts';
 import { generatedName } from '../../kernel/naming.ts';
 import type { Seen } from '../../kernel/view.ts';
 import type { Backend } from '../backend.ts';

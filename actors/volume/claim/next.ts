@@ -2,11 +2,11 @@
 // its order and words. A volume that names the claim comes before all others, then the smallest that is large enough,
 // then one is made; else the claim waits, for ever if need be. Pure.
 
+import { sameJson } from '../../../schemas/same-json.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
 import type { StorageClass } from '../../../schemas/volume/storage-class.ts';
-import { sameJson } from '../../kernel/merge.ts';
 import { mismatch } from '../fit.ts';
 import type { KnownClaim, KnownNode, StorageTable } from '../table.ts';
 import { choiceOn, isBack, isLate, isMeantFor, lateClaims, Offers, smallest } from './choice.ts';

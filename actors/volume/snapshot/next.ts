@@ -1,9 +1,9 @@
 // What is to become of a VolumeSnapshot and of its content next, as a host sees claims, volumes and classes:
 // Kubernetes' rules and words. Pure.
 import { TroupeError } from '../../../schemas/errors.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import { isDefaultSnapshotClass, type SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
-import { sameJson } from '../../kernel/merge.ts';
 import type { Waits } from '../claim/events.ts';
 import type { ContentEvent } from '../content/events.ts';
 import { refusalFor } from '../content/machine.ts';

@@ -3,9 +3,10 @@
 // A Job is called by the minute that it is for, and that minute is stored here before the Job is asked for. So there is
 // one Job for a time, whoever holds the CronJob, and none for a time before that. Of several that were missed the last
 // one counts.
+
+import { sameJson } from '../../../schemas/same-json.ts';
 import type { CronJob, CronJobSpec } from '../../../schemas/workload/cron-job.ts';
 import { lastTime, nextTime } from '../../../schemas/workload/schedule.ts';
-import { sameJson } from '../../kernel/merge.ts';
 import type { CronSeen, RunSeen } from './events.ts';
 
 export interface CronContext {

@@ -1,7 +1,7 @@
 // The decisions of a Deployment: it creates the ReplicaSet of the newest template, scales each ReplicaSet, and deletes
 // those beyond the revision history limit.
 import { assign, enqueueActions, setup } from 'xstate';
-import { sameJson } from '../../kernel/merge.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
 import {
   effect,
   kernelEffects,

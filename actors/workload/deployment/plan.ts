@@ -5,9 +5,9 @@
 // the last one, it may have as many pods as the largest of its orders allows, and keeps as few as the smallest does:
 // sizes.ts reckons with the worse of the two.
 
+import { sameJson } from '../../../schemas/same-json.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
 import { REVISION } from '../../../schemas/workload/notes.ts';
-import { sameJson } from '../../kernel/merge.ts';
 import type { RolloutContext } from '../rollout.ts';
 import { type Condition, conditionsAfter, type Sums } from './conditions.ts';
 import type { DeploymentSeen, SetSeen } from './events.ts';

@@ -9,10 +9,11 @@
 //
 // A name that the view does not show is asked for again. The pod's own actor knows what has become of it: it is made
 // once, and one that is gone is not made anew.
+
+import { sameJson } from '../../../schemas/same-json.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
 import { backOff } from '../../kernel/limits.ts';
-import { sameJson } from '../../kernel/merge.ts';
 import { type Condition, conditionsAfter, type Target, targetOf } from './conditions.ts';
 import { type Counts, countsAfter, type Drawn } from './count.ts';
 import type { JobSeen, PodSeen } from './events.ts';

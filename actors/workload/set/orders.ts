@@ -1,8 +1,8 @@
 // How a ReplicaSet obeys its Deployment: it takes the size it is told, once, and nothing that comes late. Pure.
 
 import { controllerOf } from '../../../schemas/owner.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
 import { REVISION, REVISION_HISTORY } from '../../../schemas/workload/notes.ts';
-import { sameJson } from '../../kernel/merge.ts';
 import type { SetOrdered } from './events.ts';
 import type { SetContext } from './plan.ts';
 

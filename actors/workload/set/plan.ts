@@ -5,8 +5,8 @@
 // is carried out once, whoever repeats it. A name that was drawn counts as a pod until a count shows what has become
 // of it; and a pod that was told to end counts until it is on its way out.
 
+import { sameJson } from '../../../schemas/same-json.ts';
 import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
-import { sameJson } from '../../kernel/merge.ts';
 import { generatedName } from '../../kernel/naming.ts';
 import type { Member, SetCounted } from './events.ts';
 

@@ -4,10 +4,10 @@
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { OwnerReference } from '../../../schemas/object.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { outdated, patchMetadata, type Write } from '../../kernel/dispatch/writes.ts';
-import { sameJson } from '../../kernel/merge.ts';
 import type { View } from '../../kernel/view.ts';
 import { claimKey } from '../../volume/uses.ts';
 import type { PodSeen } from '../upkeep/events.ts';

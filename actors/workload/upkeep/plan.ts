@@ -5,8 +5,8 @@
 // would follow from the same pods, since some were ready or have waited for long enough by then.
 
 import type { KubeObject } from '../../../schemas/object.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
 import { backOff } from '../../kernel/limits.ts';
-import { sameJson } from '../../kernel/merge.ts';
 import type { RolloutContext } from '../rollout.ts';
 import type { PodSeen, PodsSeen } from './events.ts';
 

@@ -1,8 +1,10 @@
 // Jobs on the command line: made, shown and described. What is expected are kubectl's words for the same commands.
+
 import { parse } from 'yaml';
 import { describeCronJob, describeJob } from '../../../cli/describe/job.ts';
 import { Page } from '../../../cli/describe/page.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
+import { findKind } from '../../../schemas/kinds.ts';
 import { cronJob, job } from '../../support/workloads.ts';
 import { NOW_MS } from './objects.ts';
 import { Rig } from './rig.ts';
@@ -96,7 +98,7 @@ test.each<[string, object, object, string]>([
   ],
 ])('get shows %s', (words, spec, status, duration) => {
   const object = { ...job(spec), status };
-  const cells = columnsOf({ plural: 'jobs' }, false).map(({ cell }) => cell(object, NOW_MS));
+  const cells = columnsOf(findKind('jobs')!, false).map(({ cell }) => cell(object, NOW_MS));
   expect([`${cells[1]} ${cells[2]}`, cells[3]]).toEqual([words, duration]);
 });
 

@@ -4,6 +4,7 @@ import { longTime, parseDuration } from '../../../cli/print/time.ts';
 import { ageOf, humanDuration } from '../../../schemas/columns/age.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { eventColumns } from '../../../schemas/columns/events.ts';
+import { findKind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { NOW_MS, podEvents, richNode, richPod } from './objects.ts';
 
@@ -71,7 +72,7 @@ describe('tabs', () => {
 
 function tableText(plural: string, objects: KubeObject[], more: object = {}): string {
   const { wide = false, ...options } = more as { wide?: boolean };
-  return new Table({ columns: columnsOf({ plural }, wide), ...options }).rows(objects, NOW_MS);
+  return new Table({ columns: columnsOf(findKind(plural)!, wide), ...options }).rows(objects, NOW_MS);
 }
 
 describe('tables', () => {
@@ -127,7 +128,7 @@ describe('tables', () => {
     );
   });
   test('rows printed later stand below those before', () => {
-    const table = new Table({ columns: columnsOf({ plural: 'pods' }, false) });
+    const table = new Table({ columns: columnsOf(findKind('pods')!, false) });
     table.rows([richPod], NOW_MS);
     const metadata = { name: 'web', creationTimestamp: '2026-01-01T11:59:58Z' };
     const spec = { containers: [{ name: 'a' }] };

@@ -3,6 +3,7 @@
 import { Page } from '../../../cli/describe/page.ts';
 import { describeEndpoints, describeService, describeSlice } from '../../../cli/describe/service.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
+import { findKind } from '../../../schemas/kinds.ts';
 import { NOW_MS } from './objects.ts';
 
 const metadata = { name: 'web', namespace: 'default', creationTimestamp: '2026-01-01T11:00:00Z' };
@@ -14,7 +15,7 @@ const service = (spec: object, status = {}): any => ({
   status,
 });
 const row = (plural: string, object: any, wide = false) =>
-  columnsOf({ plural }, wide)
+  columnsOf(findKind(plural)!, wide)
     .filter(({ header }) => header !== 'AGE' && header !== 'NAME')
     .map(({ cell }) => cell(object, NOW_MS));
 const port = { port: 80, protocol: 'TCP', targetPort: 8080 };

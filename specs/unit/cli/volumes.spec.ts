@@ -3,6 +3,7 @@
 import { Page } from '../../../cli/describe/page.ts';
 import { describeClaim, describeClass, describePersistentVolume } from '../../../cli/describe/storage.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
+import { findKind } from '../../../schemas/kinds.ts';
 import {
   claim,
   podUsing,
@@ -44,7 +45,9 @@ for (const object of [pv, pvc])
 pvc.metadata.namespace = 'default';
 
 const rowOf = (plural: string, object: object) =>
-  Object.fromEntries(columnsOf({ plural }, true).map(({ header, cell }) => [header, cell(object, NOW_MS)]));
+  Object.fromEntries(
+    columnsOf(findKind(plural)!, true).map(({ header, cell }) => [header, cell(object, NOW_MS)]),
+  );
 
 test('columns', () => {
   expect(rowOf('persistentvolumes', pv)).toEqual({

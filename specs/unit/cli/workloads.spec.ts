@@ -1,11 +1,13 @@
 // Deployments on the command line: made, shown, scaled, rolled out, held up and taken back. What is expected are kubectl's
 // words for the same commands.
+
 import { parse, parseAllDocuments } from 'yaml';
 import { Page } from '../../../cli/describe/page.ts';
 import { describeDeployment, describeReplicaSet } from '../../../cli/describe/workload.ts';
 import { progressOf } from '../../../cli/workloads/progress.ts';
 import { Client } from '../../../messaging/client/client.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
+import { findKind } from '../../../schemas/kinds.ts';
 import { REVISION } from '../../../schemas/workload/notes.ts';
 import { FakeAgent } from '../../support/fake-agent.ts';
 import { daemonSet, deployment, replicaSet, statefulSet, template } from '../../support/workloads.ts';
@@ -283,7 +285,7 @@ test('a rollout that has failed says so', () => {
 
 test('with -o wide: containers, images and selector', () => {
   for (const plural of ['deployments', 'replicasets']) {
-    const cells = columnsOf({ plural }, true).map(({ cell }) => cell(web, NOW_MS));
+    const cells = columnsOf(findKind(plural)!, true).map(({ cell }) => cell(web, NOW_MS));
     expect(cells.slice(-3)).toEqual(['main', 'nginx', 'app=web']);
   }
 });

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
-import { mergePatch, sameJson } from '../../../actors/kernel/merge.ts';
 import { difference } from '../../../schemas/patch/difference.ts';
+import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
 
 test('the patch between two objects makes the one of the other, whatever their keys are called', () => {
   const key = fc.constantFrom('a', 'b', 'constructor', 'toString');

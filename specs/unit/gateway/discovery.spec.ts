@@ -1,13 +1,16 @@
 // Discovery in the forms that clients of several ages read.
-import { groupDocument, groupsAnswer, resourcesDocument } from '../../../gateway/discovery/documents.ts';
-import { RESOURCES } from '../../../gateway/discovery/resources.ts';
 
+import { groupDocument, groupsAnswer, resourcesDocument } from '../../../gateway/discovery/documents.ts';
+import { resourcesFor } from '../../../gateway/discovery/resources.ts';
+import { KINDS } from '../../../schemas/kinds.ts';
+
+const RESOURCES = resourcesFor(KINDS);
 const AGGREGATED = (version: string) =>
   `application/json;g=apidiscovery.k8s.io;v=${version};as=APIGroupDiscoveryList`;
 
 test('the newest form that a client reads is given, and named as it asked for it', () => {
   const accept = `${AGGREGATED('v2')},${AGGREGATED('v2beta1')},application/json`;
-  const { type, value } = groupsAnswer(false, accept) as { type: string; value: any };
+  const { type, value } = groupsAnswer(RESOURCES, false, accept) as { type: string; value: any };
   expect([type, value.apiVersion]).toEqual([AGGREGATED('v2'), 'apidiscovery.k8s.io/v2']);
   const apps = value.items.find((item: any) => item.metadata.name === 'apps');
   const deployments = apps.versions[0].resources.find(({ resource }: any) => resource === 'deployments');
@@ -22,26 +25,29 @@ test('the newest form that a client reads is given, and named as it asked for it
     responseKind: { group: 'autoscaling', version: 'v1', kind: 'Scale' },
     verbs: ['get', 'patch', 'update'],
   });
-  expect((groupsAnswer(true, `${AGGREGATED('v2beta1')},application/json`) as any).type).toBe(
+  expect((groupsAnswer(RESOURCES, true, `${AGGREGATED('v2beta1')},application/json`) as any).type).toBe(
     AGGREGATED('v2beta1'),
   );
 });
 
 test('older clients get lists; drain finds evictions there', () => {
-  expect((groupsAnswer(true, 'application/json') as any).value).toMatchObject({
+  expect((groupsAnswer(RESOURCES, true, 'application/json') as any).value).toMatchObject({
     kind: 'APIVersions',
     versions: ['v1'],
   });
-  const { groups } = (groupsAnswer(false, undefined) as any).value;
+  const { groups } = (groupsAnswer(RESOURCES, false, undefined) as any).value;
   expect(groups.map(({ name }: any) => name)).toContain('metrics.k8s.io');
-  const { resources } = resourcesDocument('v1') as any;
+  const { resources } = resourcesDocument(RESOURCES, 'v1') as any;
   expect(resources).toContainEqual(
     expect.objectContaining({ name: 'pods/eviction', kind: 'Eviction', group: 'policy', version: 'v1' }),
   );
-  expect(groupDocument('apps')).toMatchObject({
+  expect(groupDocument(RESOURCES, 'apps')).toMatchObject({
     preferredVersion: { groupVersion: 'apps/v1', version: 'v1' },
   });
-  expect([groupDocument('nothing'), resourcesDocument('apps/v9')]).toEqual([undefined, undefined]);
+  expect([groupDocument(RESOURCES, 'nothing'), resourcesDocument(RESOURCES, 'apps/v9')]).toEqual([
+    undefined,
+    undefined,
+  ]);
 });
 
 test('no resource is named twice', () => {

@@ -1,9 +1,11 @@
 // Objects over HTTPS as kubectl asks for them: what comes back, and what is stored.
+
 import { gunzipSync } from 'node:zlib';
 import { GATEWAY_LIMITS } from '../../../gateway/limits.ts';
 import { patchObject } from '../../../gateway/objects/patch.ts';
 import { targetOf } from '../../../gateway/objects/target.ts';
 import type { Asked } from '../../../gateway/request.ts';
+import { Door } from '../../../messaging/client/door.ts';
 import type { Client } from '../../../messaging/client/index.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
@@ -35,8 +37,11 @@ test('a patch gets through although the object changes all the time', async () =
   const headers = { 'content-type': 'application/json-patch+json' };
   const body = async () => [{ op: 'add', path: '/data/a', value: 'x' }];
   const asked = { headers, query: new URLSearchParams(), body } as unknown as Asked;
-  const target = targetOf({ version: 'v1', namespace: 'default', plural: 'configmaps', name: 'busy' });
-  const client = { door: { ask: answer } } as unknown as Client;
+  const target = await targetOf(
+    { version: 'v1', namespace: 'default', plural: 'configmaps', name: 'busy' },
+    {} as any,
+  );
+  const client = { door: { ask: answer, patch: Door.prototype.patch } } as unknown as Client;
   expect((await patchObject(client, asked, target, GATEWAY_LIMITS)).status).toBe(200);
 });
 

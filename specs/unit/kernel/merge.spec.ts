@@ -1,12 +1,8 @@
 // Merge patches and the three-way merge of apply.
-import {
-  applyDocument,
-  LAST_APPLIED,
-  mergePatch,
-  sameJson,
-  withLastApplied,
-} from '../../../actors/kernel/merge.ts';
+import { applyDocument, LAST_APPLIED, withLastApplied } from '../../../actors/kernel/merge.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
 
 const object = (more: object): KubeObject =>
   ({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'w' }, ...more }) as KubeObject;

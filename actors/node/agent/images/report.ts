@@ -1,7 +1,7 @@
 // Says which images this machine has, for placement and for people: looks when the agent starts, soon after an image
 // was pulled or removed, and now and then, since others may do so, too. Tells only what has changed; removes nothing.
 import type { NodeStatus } from '../../../../schemas/node.ts';
-import { sameJson } from '../../../kernel/merge.ts';
+import { sameJson } from '../../../../schemas/same-json.ts';
 import type { Image } from '../runtime/port.ts';
 import type { NodeScope } from '../scope.ts';
 

@@ -2,7 +2,7 @@
 // acknowledged. Together with what the runtime remembers it is all that a restarted agent needs.
 import { decode, encode } from '../../../../messaging/envelope.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import { sameJson } from '../../../kernel/merge.ts';
+import { sameJson } from '../../../../schemas/same-json.ts';
 import type { Health } from '../container/run.ts';
 import type { Files } from '../ports.ts';
 import type { PodFailure } from './events.ts';

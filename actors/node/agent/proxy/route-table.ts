@@ -3,7 +3,7 @@
 // No address has two owners. The one that the cluster gave a Service is that Service's alone, at every port, whatever
 // others write: users may name any address as an external one. A port of any other address belongs to a Service whose
 // load balancer has the address before one that names it, and among equals to the first by its name.
-import { sameJson } from '../../../kernel/merge.ts';
+import { sameJson } from '../../../../schemas/same-json.ts';
 import type { Compiled } from './compile.ts';
 import type { PortRoute, PortRoutes } from './port.ts';
 

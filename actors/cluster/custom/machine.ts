@@ -1,0 +1,56 @@
+// The decisions of a CustomResourceDefinition: it is established until it is deleted, and then waits for its objects.
+import { assign, setup } from 'xstate';
+import type { CustomResourceDefinition } from '../../../schemas/custom/definition.ts';
+import { backOff } from '../../kernel/limits.ts';
+import { effect, machineTypes } from '../../kernel/registry/machine-types.ts';
+
+export interface DefinitionContext {
+  readonly object: CustomResourceDefinition;
+  /** Every version that has been the storage version. */
+  readonly storedVersions: readonly string[];
+  readonly rounds: number;
+}
+
+export const definitionMachine = setup({
+  types: machineTypes<DefinitionContext, { type: 'definition.drained'; isEmpty: boolean }>(),
+  actions: {
+    deleteObjects: effect(),
+    noteStorageVersion: assign(({ context: { object, storedVersions } }) => {
+      const { name } = object.spec!.versions.find(({ storage }) => storage)!;
+      return { storedVersions: [...new Set([...storedVersions, name])] };
+    }),
+  },
+  delays: { retry: ({ context }) => backOff(context.rounds, 250, 10_000) },
+}).createMachine({
+  id: 'customresourcedefinition',
+  context: ({ input }) => ({ ...input, storedVersions: [], rounds: 0 }),
+  initial: 'established',
+  states: {
+    established: {
+      tags: 'settled',
+      on: {
+        'object.created': { actions: 'noteStorageVersion' },
+        'object.changed': { actions: 'noteStorageVersion' },
+        'object.deleted': 'terminating',
+      },
+    },
+    terminating: {
+      entry: 'deleteObjects',
+      on: {
+        'definition.drained': [
+          { guard: ({ event }) => event.isEmpty, target: 'gone' },
+          { target: 'waiting' },
+        ],
+        'effect.failed': 'waiting',
+      },
+      after: { 60000: 'waiting' },
+    },
+    waiting: {
+      tags: 'settled',
+      after: {
+        retry: { target: 'terminating', actions: assign({ rounds: ({ context }) => context.rounds + 1 }) },
+      },
+    },
+    gone: { type: 'final' },
+  },
+});

@@ -1,0 +1,53 @@
+// Keeps a host's registry in step with the stored CustomResourceDefinitions.
+import { idOfKey } from '../../../messaging/identity.ts';
+import { customKind, storagePlural } from '../../../schemas/custom/custom-kind.ts';
+import { type CustomResourceDefinition, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { orThrow } from '../../../schemas/or-throw.ts';
+import { validateUpdate } from '../../../schemas/validate.ts';
+import type { ActorDefinition } from '../../kernel/definition.ts';
+import type { Host } from '../../kernel/host.ts';
+import { passiveActor } from '../../kernel/passive.ts';
+import { scale } from '../../workload/scale.ts';
+
+export function registerCustomKinds({
+  view,
+  registry,
+  hostedKind,
+}: Pick<Host, 'view' | 'registry' | 'hostedKind'>): void {
+  view.onEach([definitionKind.plural], ({ key, now }) => {
+    const plural = storagePlural(idOfKey(key).name);
+    // The host of a user's kind has the definition with the machine.
+    if (plural === hostedKind) return;
+    if (now) registry.set(definitionFor(now.record.object as CustomResourceDefinition, now.revision));
+    else registry.delete(plural);
+  });
+}
+
+function definitionFor(definition: CustomResourceDefinition, revision: number): ActorDefinition {
+  const stored = customKind(definition);
+  const isHosted = Boolean(definition.metadata.annotations?.[HOSTED]);
+  // The status of a user's kind comes from its machine.
+  const versions = stored.versions!.map((kind) => ({
+    ...kind,
+    revision,
+    ...(isHosted && { status: undefined }),
+  }));
+  const checkUpdate = (before: KubeObject, after: KubeObject) => {
+    orThrow(
+      validateUpdate(
+        before,
+        after,
+        versions.find(({ apiVersion }) => apiVersion === after.apiVersion) ?? stored,
+      ),
+    );
+  };
+  return {
+    ...passiveActor({ ...stored, versions }),
+    checkUpdate,
+    checkStatus: checkUpdate,
+    verbs: stored.scale && { scale },
+    isHosted,
+    isTerminating: definition.metadata.deletionTimestamp !== undefined,
+  };
+}

@@ -1,0 +1,33 @@
+// The options of a host.
+import type { World } from '../../messaging/ports.ts';
+import type { ActorDefinition } from './definition.ts';
+import type { SharedRule } from './dispatch/observation.ts';
+import type { KernelLimits } from './limits.ts';
+import type { ClusterNetworks } from './node-desk.ts';
+import type { NodeRulesOf } from './node-rules.ts';
+import type { Registry } from './registry/registry.ts';
+import type { View } from './view.ts';
+
+export interface HostOptions {
+  /** Passed on to nodes. */
+  readonly networks?: ClusterNetworks;
+  readonly world: World;
+  readonly cluster: string;
+  /** Unique among living hosts; a restarted host keeps its name and takes its shards back at once. */
+  readonly name: string;
+  readonly definitions: readonly ActorDefinition[];
+  readonly limits?: Partial<KernelLimits>;
+  /** Copies of each bucket on a NATS cluster. */
+  readonly replicas?: number;
+  /** Serve the public door. Default true. */
+  readonly door?: boolean;
+  /** What nodes may say; without it they are not heard. */
+  readonly nodeRules?: NodeRulesOf;
+  readonly sharedRule?: SharedRule;
+  /** Runs only the user's kind with this plural. Default: every kind that is not a user's. */
+  readonly hostedKind?: string;
+  /** A running view of the same process, to be shared. */
+  readonly view?: View;
+  /** Called when the view is loaded, before the host takes shards. */
+  readonly prepare?: (host: { view: View; registry: Registry; hostedKind?: string }) => void;
+}

@@ -1,0 +1,47 @@
+// Resolves the plural in an API subject to a served kind, and describes the served kinds to clients.
+import { jsonSchemaOf } from '../../../schemas/custom/json-schema.ts';
+import { describe } from '../../../schemas/describe.ts';
+import { type KindSummary, summaryOf, versionedPlural } from '../../../schemas/discovery.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { eventKind } from '../../../schemas/event.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import { kindOf } from '../../../schemas/kinds.ts';
+import type { Registry } from './registry.ts';
+
+const servedIn = (registry: Registry) => registry.all.flatMap(({ kind }) => kind.versions ?? kind);
+
+/**
+ * A custom kind answers to `orders_v1_example_dev`, to `orders_example_dev`, and to `orders` unless that is taken.
+ * Errors: `BAD_REQUEST` when several groups have the plural.
+ */
+export function servedKind(registry: Registry, plural: string): Kind | undefined {
+  if (plural === eventKind.plural) return eventKind;
+  const exact = registry.get(plural)?.kind;
+  if (exact) return exact.versions ? exact.versions[0] : exact;
+  const found = servedIn(registry).filter(
+    (kind) => kind.resource === plural || versionedPlural(kind) === plural,
+  );
+  const plurals = [...new Set(found.map((kind) => kind.plural))];
+  if (plurals.length > 1)
+    throw new TroupeError('BAD_REQUEST', `"${plural}" is ambiguous: use ${plurals.join(' or ')}`);
+  return found[0];
+}
+
+export function unknownKind(plural: string): TroupeError {
+  return new TroupeError('UNSUPPORTED', `the server doesn't have a resource type "${plural}"`);
+}
+
+/** Every served version of the kinds that clients do not ship with; or the one called `plural`, with its schema. */
+export function discover(registry: Registry, plural: string): { items: KindSummary[] } {
+  if (plural === '')
+    return {
+      items: servedIn(registry)
+        .filter((kind) => !kindOf(kind))
+        .map(summaryOf),
+    };
+  const kind = servedKind(registry, plural);
+  if (!kind) return { items: [] };
+  return {
+    items: [{ ...summaryOf(kind), jsonSchema: kind.jsonSchema ?? jsonSchemaOf(describe(kind.codec)) }],
+  };
+}

@@ -1,0 +1,103 @@
+// What the effects of a user's kind can do, and the event by which its machine follows related objects.
+import type { AnyEventObject } from 'xstate';
+import type { TypedKind } from '../../../messaging/client/handle.ts';
+import { hashOf, idOfKey, keyOf } from '../../../messaging/identity.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { controlledBy, controllerOf } from '../../../schemas/owner.ts';
+import type { EffectScope } from '../definition.ts';
+import type { Observe } from '../dispatch/observation.ts';
+import { keyBeside } from '../dispatch/relations.ts';
+import type { ObjectName, ReferenceWatch, SelectorWatch } from '../dispatch/watch.ts';
+import { createObject, deleteObject, type Write, writeObjects } from '../dispatch/writes.ts';
+import { present } from '../record.ts';
+import type { Seen } from '../view.ts';
+
+/** The second argument of an effect. An effect can run more than once, so `uid` is a good idempotency key. */
+export interface UserScope<Own> extends Pick<EffectScope, 'signal' | 'uid' | 'fence' | 'note'> {
+  /** The object as committed by the step that requested the effect. */
+  readonly object: Own;
+  /**
+   * Creates or updates children by server-side apply, in the owner's namespace and with the owner as controller.
+   * Errors: `FORBIDDEN` for a kind that is not in `owns`, `CONFLICT` for an existing object that it does not own.
+   */
+  apply(...children: readonly KubeObject<any, any>[]): Promise<void>;
+  /** Deletes children. One that does not exist is skipped. Errors: as for `apply`. */
+  delete(...children: readonly KubeObject<any, any>[]): Promise<void>;
+  /** Sends an event to another actor, and resolves to its object after the commit. */
+  send<Other, Event>(kind: TypedKind<Other, Event>, name: ObjectName, event: NoInfer<Event>): Promise<Other>;
+}
+
+export function userScope(scope: EffectScope, owns: readonly Kind[]): UserScope<KubeObject> {
+  const { object, view, signal, uid, fence, note, self } = scope;
+  const writeFor = (child: KubeObject): Write => {
+    const write = applying(child, object, owns);
+    const there = view.get(write.key)?.record.object;
+    if (!there || controllerOf(there)?.uid === uid) return write;
+    throw new TroupeError(
+      'CONFLICT',
+      `${child.kind} "${child.metadata.name}" exists and is not owned by this ${object.kind}`,
+    );
+  };
+  return {
+    object,
+    signal,
+    uid,
+    fence,
+    note,
+    async apply(...children) {
+      for (const { key, type, body, options } of children.map(writeFor)) {
+        const { metadata } = (await scope.ask(idOfKey(key), { type, body }, { options })) as KubeObject;
+        await view.reach(Number(metadata.resourceVersion));
+      }
+    },
+    async delete(...children) {
+      const entries = children.flatMap((child) => view.get(writeFor(child).key) ?? []);
+      await writeObjects({ writes: entries.map(deleteObject) }, scope);
+    },
+    send: ({ kind }, name, event) =>
+      scope.ask(idOfKey(keyBeside(kind, name, keyOf(self))), event as AnyEventObject) as Promise<never>,
+  };
+}
+
+function applying(child: KubeObject, owner: KubeObject, owns: readonly Kind[]): Write {
+  const kind = owns.find((one) => one.kind === child.kind && one.apiVersion === child.apiVersion);
+  if (!kind)
+    throw new TroupeError(
+      'FORBIDDEN',
+      `add ${child.kind} (${child.apiVersion}) to \`owns\` of ${owner.kind}`,
+    );
+  const namespace = kind.namespaced ? (child.metadata.namespace ?? owner.metadata.namespace) : undefined;
+  if (owner.metadata.namespace && namespace !== owner.metadata.namespace) {
+    throw new TroupeError('FORBIDDEN', `a ${owner.kind} can own objects only in its own namespace`);
+  }
+  const metadata = { ...child.metadata, namespace, ownerReferences: [controlledBy(owner)] };
+  const options = {
+    serverSide: true,
+    force: true,
+    fieldManager: owner.kind.toLowerCase(),
+    fieldValidation: 'Strict',
+  };
+  return { ...createObject(kind, { ...child, metadata }), type: 'object.apply', options };
+}
+
+/** Sends `related.changed` when a related object, the spec or the state differs from the last time. */
+export function observeRelated(
+  owns: readonly Kind[],
+  watches: readonly (SelectorWatch | ReferenceWatch)[],
+): Observe {
+  return (scope) => {
+    const sorted = (entries: Seen[]) =>
+      [...new Set(entries)].sort((left, right) => (left.key < right.key ? -1 : 1));
+    const children = sorted(owns.flatMap((kind) => scope.owned(kind)));
+    const watched = sorted(watches.flatMap((watch) => scope.watched(watch)));
+    const revisions = [...children, ...watched].map(({ revision }) => revision);
+    const newest = revisions.reduce((most, revision) => Math.max(most, revision), 0);
+    const digest = `${newest}/${hashOf(JSON.stringify([scope.value, scope.context.object.metadata.generation, revisions]))}`;
+    // Copies, since the view is shared with other actors.
+    const objects = (entries: Seen[]) =>
+      entries.map(({ record, revision }) => structuredClone(present(record.object, revision)));
+    return { type: 'related.changed', digest, children: objects(children), watched: objects(watched) };
+  };
+}

@@ -1,0 +1,61 @@
+// The kinds that a client knows: the built-in ones, and those that it discovers from the cluster.
+
+import { DISCOVERY, discoveredKind, type KindSummary } from '../../schemas/discovery.ts';
+import { hasCode } from '../../schemas/errors.ts';
+import { BUILT_IN, KINDS, type Kind, KindTable } from '../../schemas/kinds.ts';
+import { ask, type Requester } from './request.ts';
+import { kindNamed } from './target.ts';
+
+/** A kind that was discovered is used for this long without asking again. */
+const CACHE_MS = 5_000;
+
+export class Discovery {
+  readonly #requester: Requester;
+  #known = { text: '[]', table: BUILT_IN, at: 0 };
+
+  /** @internal */
+  constructor(requester: Requester) {
+    this.#requester = requester;
+  }
+
+  /** Asks the cluster. It returns the same table for as long as the kinds do not change. */
+  async refresh(): Promise<KindTable> {
+    const items = await this.#ask('');
+    const text = JSON.stringify(items);
+    const table =
+      text === this.#known.text ? this.#known.table : new KindTable([...KINDS, ...items.map(discoveredKind)]);
+    this.#known = { text, table, at: this.#requester.clock.monotonic() };
+    return table;
+  }
+
+  /** A table that satisfies `has` if any does. The cluster is not asked about built-in kinds. */
+  async tableWith(has: (table: KindTable) => unknown): Promise<KindTable> {
+    if (has(BUILT_IN)) return BUILT_IN;
+    const { table, at } = this.#known;
+    return this.#requester.clock.monotonic() - at < CACHE_MS && has(table) ? table : this.refresh();
+  }
+
+  /** The kind that a word such as `po` or `orders.example.dev` names. Errors: `UNSUPPORTED`. */
+  async named(word: string): Promise<Kind> {
+    return kindNamed(word, await this.tableWith((table) => table.find(word)));
+  }
+
+  /** A discovered kind with its `jsonSchema`; empty when it is no longer served. */
+  async withSchema({ plural }: Kind): Promise<Kind[]> {
+    return (await this.#ask(plural)).map(discoveredKind);
+  }
+
+  async #ask(name: string): Promise<KindSummary[]> {
+    try {
+      const { value } = await ask(this.#requester, {
+        verb: 'get',
+        id: { plural: DISCOVERY, namespace: '', name },
+      });
+      return (value as { items: KindSummary[] }).items;
+    } catch (error) {
+      // A host of release 0.1.0 has no discovery.
+      if (hasCode(error, 'UNSUPPORTED', 'NOT_FOUND')) return [];
+      throw error;
+    }
+  }
+}

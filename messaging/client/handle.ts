@@ -1,0 +1,44 @@
+// A typed handle on one object of a kind from `defineKind`.
+import type { Kind } from '../../schemas/kind.ts';
+import type { KubeObject, ObjectMeta } from '../../schemas/object.ts';
+import { HEADER } from '../envelope.ts';
+import type { ActorId } from '../identity.ts';
+import type { Door } from './door.ts';
+import { ObjectRef, type ObjectSource } from './object-ref.ts';
+
+/** A kind with the types of its objects and of the events that it accepts. */
+export interface TypedKind<Own, Event> {
+  readonly kind: Kind;
+  /** For type inference only. It has no value. */
+  readonly types?: { readonly object: Own; readonly event: Event };
+}
+
+/** Writes fail with `NO_HOST` while no service hosts the kind. */
+export class ActorRef<Own extends KubeObject<any, any>, Event> extends ObjectRef<Own> {
+  readonly #door: Door;
+  readonly #kind: Kind;
+
+  /** @internal */
+  constructor(client: ObjectSource & { readonly door: Door }, kind: Kind, id: ActorId) {
+    super(client, kind, id);
+    this.#door = client.door;
+    this.#kind = kind;
+  }
+
+  /** Creates the object, or updates its spec. Errors: `INVALID`. */
+  async apply(spec: Own['spec'], metadata: Pick<ObjectMeta, 'labels' | 'annotations'> = {}): Promise<Own> {
+    const { apiVersion, kind } = this.#kind;
+    const request = { body: { apiVersion, kind, metadata, spec }, options: { fieldValidation: 'Strict' } };
+    return (await this.#door.ask('apply', this.id, request)).value as Own;
+  }
+
+  /** Resolves after the commit, to whether the current state handled the event. Errors: `NOT_FOUND`. */
+  async send(event: Event): Promise<boolean> {
+    return (await this.#door.ask('send', this.id, { body: event })).headers[HEADER.result] !== 'unchanged';
+  }
+
+  /** Resolves to the object after the event. Errors: `NOT_FOUND`; `CONFLICT` when the state does not handle it. */
+  async ask(event: Event): Promise<Own> {
+    return (await this.#door.ask('ask', this.id, { body: event })).value as Own;
+  }
+}

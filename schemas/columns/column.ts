@@ -1,0 +1,16 @@
+// A column of `get`, and the two that most kinds have.
+import type { KubeObject } from '../object.ts';
+import { ageOf } from './age.ts';
+
+export interface Column {
+  readonly header: string;
+  /** Shown with `-o wide` only. */
+  readonly wide?: true;
+  readonly cell: (object: any, nowMs: number, isWide?: boolean) => string;
+}
+
+export const name: Column = { header: 'Name', cell: (object: KubeObject) => object.metadata.name };
+export const age: Column = {
+  header: 'Age',
+  cell: (object: KubeObject, nowMs) => ageOf(object.metadata.creationTimestamp, nowMs),
+};

@@ -1,0 +1,95 @@
+// The kind that a CustomResourceDefinition describes.
+import { describe } from '../describe.ts';
+import type { Kind } from '../kind.ts';
+import { meta } from '../meta.ts';
+import { type KubeObject, objectMeta } from '../object.ts';
+import { Shape } from '../shape.ts';
+import type { CustomResourceDefinition, CustomVersion } from './definition.ts';
+import { descriptionOf, EMBEDDED, type JsonSchema } from './json-schema.ts';
+import { withinTimeLimit } from './libraries.ts';
+import { prune } from './prune.ts';
+import { Validator } from './validator.ts';
+
+/** The storage version, with the served versions in `versions`, the preferred one first. */
+export function customKind(definition: CustomResourceDefinition): Kind {
+  const { versions } = definition.spec!;
+  const served = versions
+    .filter((version) => version.served)
+    .sort((left, right) => byPriority(left.name, right.name));
+  const stored = versionKind(definition, versions.find(({ storage }) => storage)!);
+  return {
+    ...stored,
+    versions: served.map((version) => (version.storage ? stored : versionKind(definition, version))),
+  };
+}
+
+/** Kubernetes' order: GA before beta before alpha, higher numbers first, then other names alphabetically. */
+export function byPriority(left: string, right: string): number {
+  const rank = (version: string) => {
+    const [, major, stage = 'ga', minor = 0] = /^v(\d+)(?:(alpha|beta)(\d+))?$/.exec(version) ?? [];
+    return major
+      ? (['alpha', 'beta', 'ga'].indexOf(stage) + 1) * 1e12 + Number(major) * 1e6 + Number(minor)
+      : 0;
+  };
+  return rank(right) - rank(left) || (left < right ? -1 : 1);
+}
+
+/** `orders.example.dev` as it appears in keys and subjects. */
+export function storagePlural(name: string): string {
+  return name.replaceAll('.', '_');
+}
+
+export function isCustomPlural(plural: string): boolean {
+  return plural.includes('_');
+}
+
+function versionKind({ metadata, spec }: CustomResourceDefinition, version: CustomVersion): Kind {
+  const { group, names, scope } = spec!;
+  const { subresources = {}, deprecated, deprecationWarning } = version;
+  const apiVersion = `${group}/${version.name}`;
+  const schema: JsonSchema = { ...version.schema.openAPIV3Schema, [EMBEDDED]: true };
+  const validator = new Validator();
+  return {
+    kind: names.kind,
+    apiVersion,
+    plural: storagePlural(metadata.name),
+    resource: names.plural,
+    singular: names.singular ?? names.kind.toLowerCase(),
+    shortNames: names.shortNames ?? [],
+    categories: names.categories ?? [],
+    namespaced: scope === 'Namespaced',
+    status: subresources.status ? 'writable' : 'inline',
+    scale: subresources.scale,
+    printerColumns: version.additionalPrinterColumns,
+    selectableFields: version.selectableFields?.map(({ jsonPath }) => jsonPath.slice(1)),
+    warning: deprecated ? (deprecationWarning ?? `${apiVersion} ${names.kind} is deprecated`) : undefined,
+    jsonSchema: version.schema.openAPIV3Schema,
+    codec: codecFor(names.kind, schema),
+    rules: (value, findings) =>
+      withinTimeLimit('<nil>', findings, () => validator.check({ value, schema, path: '' }, findings)),
+    updateRules: (old, value, findings) =>
+      withinTimeLimit('<nil>', findings, () =>
+        validator.checkRules({ value, old, schema, path: '' }, findings),
+      ),
+  };
+}
+
+function codecFor(kind: string, schema: JsonSchema): Shape<unknown> {
+  const codec = new Shape<unknown>(
+    kind,
+    (value, path, findings) => {
+      const metadata = objectMeta.read((value as KubeObject).metadata ?? {}, 'metadata', findings);
+      // Defaults inside long lists can multiply the size of an object.
+      let pruned: unknown;
+      withinTimeLimit('<nil>', findings, () => {
+        pruned = prune(value, schema, path, findings);
+      });
+      return { ...(pruned as object), metadata };
+    },
+    () => ({}),
+  );
+  return meta(codec, {
+    type: 'object',
+    fields: { ...descriptionOf(schema).fields, metadata: describe(objectMeta) },
+  });
+}

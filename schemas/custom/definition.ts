@@ -1,0 +1,175 @@
+// The kind CustomResourceDefinition, apiextensions.k8s.io/v1.
+import type * as t from 'io-ts';
+import { name } from '../columns/column.ts';
+import type { Findings } from '../findings.ts';
+import type { Kind } from '../kind.ts';
+import { meta } from '../meta.ts';
+import { serviceNameErrors as labelErrors, subdomainErrors } from '../names.ts';
+import { type KubeObject, objectOf } from '../object.ts';
+import { anything, choice, flag, int32, text } from '../scalars.ts';
+import { list, struct } from '../shape.ts';
+import { withinTimeLimit } from './libraries.ts';
+import { valueAt } from './printer-columns.ts';
+import { checkStructural, jsonSchema } from './structural.ts';
+
+/** On the definition of a kind whose actors run in a user's service. */
+export const HOSTED = 'troupe.dev/hosted';
+
+const names = struct(
+  'CustomResourceDefinitionNames',
+  { plural: text, kind: text },
+  { singular: text, listKind: text, shortNames: list(text), categories: list(text) },
+);
+
+const column = struct(
+  'CustomResourceColumnDefinition',
+  { name: text, type: choice('integer', 'number', 'string', 'boolean', 'date'), jsonPath: text },
+  { description: text, format: text, priority: int32 },
+);
+
+const scale = struct(
+  'CustomResourceSubresourceScale',
+  { specReplicasPath: text, statusReplicasPath: text },
+  { labelSelectorPath: text },
+);
+
+const version = struct(
+  'CustomResourceDefinitionVersion',
+  { name: text, schema: struct('CustomResourceValidation', { openAPIV3Schema: jsonSchema }, {}) },
+  {
+    served: meta(flag, 'Whether the API serves this version.'),
+    storage: meta(flag, 'Whether objects are stored in this version. True for exactly one version.'),
+    deprecated: flag,
+    deprecationWarning: text,
+    subresources: struct(
+      'CustomResourceSubresources',
+      {},
+      { status: struct('CustomResourceSubresourceStatus', {}, {}), scale },
+    ),
+    additionalPrinterColumns: list(column),
+    selectableFields: list(struct('SelectableField', { jsonPath: text }, {})),
+  },
+);
+
+const spec = struct(
+  'CustomResourceDefinitionSpec',
+  { group: text, names, scope: choice('Namespaced', 'Cluster'), versions: list(version) },
+  {
+    conversion: struct(
+      'CustomResourceConversion',
+      {},
+      { strategy: choice('None', 'Webhook'), webhook: anything },
+    ),
+    preserveUnknownFields: flag,
+  },
+);
+
+const status = struct(
+  'CustomResourceDefinitionStatus',
+  {},
+  { acceptedNames: anything, conditions: list(anything), storedVersions: list(text) },
+);
+
+export type CustomVersion = t.TypeOf<typeof version>;
+export type CustomResourceDefinition = KubeObject<t.TypeOf<typeof spec>, t.TypeOf<typeof status>>;
+
+export const definitionKind: Kind = {
+  kind: 'CustomResourceDefinition',
+  apiVersion: 'apiextensions.k8s.io/v1',
+  plural: 'customresourcedefinitions',
+  singular: 'customresourcedefinition',
+  shortNames: ['crd', 'crds'],
+  namespaced: false,
+  categories: ['api-extensions'],
+  codec: meta(
+    objectOf('CustomResourceDefinition', 'apiextensions.k8s.io/v1', spec, status),
+    'Adds a kind to the API. Its name is <plural>.<group>.',
+  ),
+  columns: [name, { header: 'Created At', cell: ({ metadata }) => metadata.creationTimestamp }],
+  defaults(definition: CustomResourceDefinition) {
+    const own = definition.spec!;
+    own.names.singular ||= own.names.kind.toLowerCase();
+    own.names.listKind ||= `${own.names.kind}List`;
+    own.conversion = { strategy: 'None', ...own.conversion };
+    return definition;
+  },
+  rules(definition: CustomResourceDefinition, findings) {
+    const { versions, conversion, preserveUnknownFields } = definition.spec!;
+    checkNames(definition, findings);
+    if (conversion?.strategy === 'Webhook' || conversion?.webhook)
+      findings.forbidden('spec.conversion', 'conversion webhooks are not supported');
+    if (preserveUnknownFields)
+      findings.forbidden(
+        'spec.preserveUnknownFields',
+        'set x-kubernetes-preserve-unknown-fields in the schema',
+      );
+    const all = versions.map((one) => one.name);
+    if (new Set(all).size < all.length)
+      findings.invalid('spec.versions', all, 'must contain unique version names');
+    if (versions.filter(({ storage }) => storage).length !== 1) {
+      findings.invalid('spec.versions', all, 'must have exactly one version marked as storage version');
+    }
+    withinTimeLimit('spec.versions', findings, () => {
+      for (const [at, one] of versions.entries()) checkVersion(one, `spec.versions[${at}]`, findings);
+    });
+  },
+  updateRules(before: CustomResourceDefinition, after: CustomResourceDefinition, findings) {
+    const fixed = ({ metadata, spec: own }: CustomResourceDefinition): Record<string, unknown> => ({
+      'spec.scope': own!.scope,
+      'spec.names.kind': own!.names.kind,
+      [`metadata.annotations[${HOSTED}]`]: metadata.annotations?.[HOSTED] ?? '',
+    });
+    for (const [field, value] of Object.entries(fixed(after))) {
+      if (value !== fixed(before)[field]) findings.invalid(field, value, 'field is immutable');
+    }
+  },
+};
+
+function checkNames({ metadata, spec: own }: CustomResourceDefinition, findings: Findings): void {
+  const {
+    group,
+    names: { plural, singular, kind, listKind, shortNames = [], categories = [] },
+  } = own!;
+  if (metadata.name !== `${plural}.${group}`)
+    findings.invalid('metadata.name', metadata.name, 'must be spec.names.plural+"."+spec.group');
+  findings.invalidEach('spec.group', group, subdomainErrors(group));
+  if (!group.includes('.')) findings.invalid('spec.group', group, 'should be a domain with at least one dot');
+  if (listKind !== `${kind}List`) findings.unsupported('spec.names.listKind', listKind, [`${kind}List`]);
+  for (const [field, values] of Object.entries({
+    plural,
+    singular,
+    kind: kind.toLowerCase(),
+    shortNames,
+    categories,
+  })) {
+    for (const value of [values ?? []].flat())
+      findings.invalidEach(`spec.names.${field}`, value, labelErrors(value));
+  }
+}
+
+function checkVersion(one: CustomVersion, path: string, findings: Findings): void {
+  findings.invalidEach(`${path}.name`, one.name, labelErrors(one.name));
+  checkStructural(one.schema.openAPIV3Schema, `${path}.schema.openAPIV3Schema`, findings);
+  for (const [at, { jsonPath }] of (one.additionalPrinterColumns ?? []).entries()) {
+    try {
+      valueAt({}, jsonPath);
+    } catch (error) {
+      findings.invalid(
+        `${path}.additionalPrinterColumns[${at}].jsonPath`,
+        jsonPath,
+        (error as Error).message,
+      );
+    }
+  }
+  const checkPath = (field: string, value: string | undefined, ...roots: string[]) => {
+    if (value === undefined || (/^(\.[\w-]+){2,}$/.test(value) && roots.includes(value.split('.')[1]!)))
+      return;
+    findings.invalid(`${path}.${field}`, value, `should be a json path under .${roots.join(' or .')}`);
+  };
+  const paths = one.subresources?.scale;
+  checkPath('subresources.scale.specReplicasPath', paths?.specReplicasPath, 'spec');
+  checkPath('subresources.scale.statusReplicasPath', paths?.statusReplicasPath, 'status');
+  checkPath('subresources.scale.labelSelectorPath', paths?.labelSelectorPath, 'spec', 'status');
+  for (const [at, { jsonPath }] of (one.selectableFields ?? []).entries())
+    checkPath(`selectableFields[${at}].jsonPath`, jsonPath, 'spec', 'status');
+}

@@ -1,0 +1,47 @@
+// Runs the real kubectl against a cluster that `troupe up` started.
+import { spawn } from 'node:child_process';
+import path from 'node:path';
+import { placeOf } from '../../cli/up/place.ts';
+import { kubectl } from './kubectl.ts';
+import type { CommandResult, RealCluster } from './real-cluster.ts';
+
+/** Lines of words, as a table has them. */
+export const rowsOf = (text: string) =>
+  text
+    .trimEnd()
+    .split('\n')
+    .map((line) => line.trim().split(/ {2,}/));
+
+export function kubectlFor(clusterOf: () => RealCluster) {
+  /** Runs kubectl to its end, which it has to come to within 60 s; `input` is what it reads. */
+  function run(line: string, input = ''): Promise<CommandResult> {
+    const { directory } = clusterOf();
+    const words = [
+      '--kubeconfig',
+      placeOf(directory).kubeconfig,
+      '--cache-dir',
+      path.join(directory, 'kubectl'),
+    ];
+    return new Promise((resolve, reject) => {
+      const env = { PATH: process.env.PATH, HOME: directory };
+      const child = spawn(kubectl, [...words, ...line.split(' ')], { env, timeout: 60_000 });
+      const said = { stdout: '', stderr: '' };
+      for (const name of ['stdout', 'stderr'] as const) {
+        child[name].setEncoding('utf8').on('data', (text: string) => {
+          said[name] += text;
+        });
+      }
+      child.once('error', reject);
+      child.once('close', (code) => resolve({ code: code ?? 128, ...said }));
+      child.stdin.end(input);
+    });
+  }
+
+  async function output(line: string, input?: string): Promise<string> {
+    const { code, stdout, stderr } = await run(line, input);
+    if (code !== 0) throw new Error(`kubectl ${line} ended with ${code}: ${stderr}`);
+    return stdout;
+  }
+
+  return { run, output };
+}
