@@ -1,6 +1,9 @@
 // `troupe patch`: changes parts of an object by a merge patch.
 
+import { parse } from 'yaml';
+import { targetOf } from '../../messaging/client/target.ts';
 import { parseManifests } from '../../schemas/manifest.ts';
+import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
@@ -17,6 +20,11 @@ export interface PatchCommandOptions {
   readonly output?: string;
 }
 
+const MEDIA_TYPES: Readonly<Record<string, string>> = {
+  merge: 'application/merge-patch+json',
+  json: 'application/json-patch+json',
+  strategic: 'application/strategic-merge-patch+json',
+};
 const SUBRESOURCES = ['status'];
 
 export const command: CommandDefinition<PatchCommandOptions> = {
@@ -26,7 +34,7 @@ export const command: CommandDefinition<PatchCommandOptions> = {
       .usage('(TYPE NAME | TYPE/NAME) (-p PATCH | --patch-file FILE) [options]')
       .option('-p, --patch <patch>', 'the patch, as JSON or YAML')
       .option('--patch-file <file>', 'file with the patch; - for standard input')
-      .option('--type <type>', 'patch type: merge (RFC 7386)', 'merge')
+      .option('--type <type>', 'patch type: merge, json or strategic', 'merge')
       .option('--subresource <name>', 'subresource to patch: status')
       .option('--dry-run [mode]', 'none, or server to validate without storing')
       .option('-o, --output <format>', 'output format: json, yaml or name')
@@ -49,12 +57,8 @@ export const command: CommandDefinition<PatchCommandOptions> = {
 
 async function patch(session: Session, args: string[], options: PatchCommandOptions): Promise<void> {
   const { type, subresource, dryRun } = options;
-  if (type !== 'merge') {
-    const known = type === 'json' || type === 'strategic';
-    throw new UsageError(
-      known ? `--type ${type} is not supported, use merge` : `--type must be one of [merge], not "${type}"`,
-    );
-  }
+  if (!Object.hasOwn(MEDIA_TYPES, type))
+    throw new UsageError(`--type must be one of [json merge strategic], not "${type}"`);
   if (subresource !== undefined && !SUBRESOURCES.includes(subresource)) {
     throw new UsageError(
       `invalid subresource value: "${subresource}". Must be one of [${SUBRESOURCES.join(' ')}]`,
@@ -73,10 +77,17 @@ async function patch(session: Session, args: string[], options: PatchCommandOpti
     for (const name of names) {
       const path = pathOf(kind, session.namespace, name);
       const before = await client.get(kind.plural, path);
-      const after = await client.patch(kind.plural, path, body, {
-        ...(subresource ? { subresource: 'status' } : {}),
-        dryRun: dryRun === 'server',
-      });
+      const request = {
+        patch: body,
+        type: MEDIA_TYPES[type]!,
+        options: { subresource, dryRun: dryRun === 'server' },
+      };
+      const id = targetOf(kind, path);
+      const answer =
+        type === 'merge'
+          ? client.door.ask('patch', id, { ...request, body })
+          : client.door.patch(id, request);
+      const after = (await answer).value as KubeObject;
       const isSame = before.metadata.resourceVersion === after.metadata.resourceVersion;
       const what = isSame && dryRun !== 'server' ? 'patched (no change)' : 'patched';
       const mark = dryRun === 'server' ? ' (server dry run)' : '';
@@ -85,7 +96,10 @@ async function patch(session: Session, args: string[], options: PatchCommandOpti
   }
 }
 
-async function bodyOf(session: Session, { patch: text, patchFile }: PatchCommandOptions): Promise<object> {
+async function bodyOf(
+  session: Session,
+  { patch: text, patchFile, type }: PatchCommandOptions,
+): Promise<object> {
   if (text !== undefined && patchFile !== undefined) {
     throw new UsageError('cannot specify --patch and --patch-file together');
   }
@@ -95,6 +109,7 @@ async function bodyOf(session: Session, { patch: text, patchFile }: PatchCommand
   const [source] =
     text === undefined ? await session.io.sources(patchFile!, false) : [{ name: 'the patch', text }];
   try {
+    if (type === 'json') return parse(source!.text);
     const [manifest, ...more] = orThrow(parseManifests(source!.text, source!.name));
     if (manifest && more.length === 0) return manifest.value as object;
   } catch (error) {

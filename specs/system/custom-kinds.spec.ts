@@ -50,6 +50,8 @@ test('kubectl and troupe work with a CustomResourceDefinition', async () => {
   await output('scale widget/a --replicas=3');
   await output('patch widget a --subresource=status --type=merge -p {"status":{"count":3}}');
   await output('wait widget/a --for=jsonpath={.status.count}=3');
+  await cluster.troupe('patch', 'wd', 'a', '--type=json', '-p', '[{"op":"remove","path":"/spec/parts/0"}]');
+  expect(await output('get wd a -o jsonpath={.spec.parts[*].name}')).toBe('y');
   const table = [
     ['NAME', 'COLOUR', 'COUNT'],
     ['a', 'red', '3'],
@@ -96,7 +98,10 @@ test('two replicas of a service host its kinds, and kill -9 of one loses nothing
   expect([expired.length, new Set(expired).size]).toEqual([40, 40]);
 
   await output('delete db a');
-  await until('the children are collected', async () => (await client.list('sts')).items.length === 0 || undefined);
+  await until(
+    'the children are collected',
+    async () => (await client.list('sts')).items.length === 0 || undefined,
+  );
   second.kill('SIGTERM');
   expect(await once(second, 'exit')).toEqual([0, null]);
   expect(rowsOf(await output('get order o1'))[1]!.slice(0, 3)).toEqual(['o1', 'expired', '1']);

@@ -216,7 +216,7 @@ describe('patch', () => {
       'patch pod a -p []',
       'error: unable to parse "[]": error parsing the patch: line 1: an object with apiVersion and kind was expected',
     ],
-    ['patch pod a -p {} --type json', 'error: --type json is not supported, use merge'],
+    ['patch pod a -p {} --type xml', 'error: --type must be one of [json merge strategic], not "xml"'],
     ['patch pod a -p {} --subresource x', 'error: invalid subresource value: "x". Must be one of [status]'],
     ['patch pod a -p {}', 'Error from server (NotFound): pods "a" not found'],
   ])('%s', async (line, complaint) => {
