@@ -67,7 +67,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   private readonly mailroom: Mailroom;
   private readonly nodeDesk: NodeDesk | undefined;
   private readonly stopping = sharedEnding();
-  readonly stopped = this.stopping.signal;
+  readonly stopped: AbortSignal = this.stopping.signal;
   private readonly door: Door | undefined;
   private readonly replacing = new AbortController();
   private messages = 0;
@@ -100,7 +100,9 @@ export class Host implements ActivationHost, DeadlinesHost {
     const newId = () => this.nextId();
     const isHosted = (plural: string) => this.registry.get(plural)?.isHosted === true;
     this.router = new Router({ bus, clock, subjects: this.subjects, limits, newId, isHosted });
-    this.view = options.view ?? new View({ bucket: new CompactedLog(this.bucket), clock, trace, ...backlogLimits(limits) });
+    this.view =
+      options.view ??
+      new View({ bucket: new CompactedLog(this.bucket), clock, trace, ...backlogLimits(limits) });
     const source = { component: 'troupe-host', instance: name, inFlight: limits.notesInFlight };
     this.notes = new Notes({ ...source, bucket: buckets.events, clock, trace });
     this.sharedRule = options.sharedRule;

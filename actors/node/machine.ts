@@ -1,9 +1,11 @@
 // The Node actor's decisions: a node is described by its agent, gets a range of pod addresses, and is ready for as
 // long as its heartbeat is heard. It never touches the world.
+
 import { assign, setup } from 'xstate';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Occurrence } from '../kernel/definition.ts';
-import type { NodeClaim, NodeEvent } from './events.ts';
+import { effect, eventOf } from '../kernel/registry/machine-types.ts';
+import type { NodeEvent } from './events.ts';
 import {
   contestedBy,
   contestedWords,
@@ -32,7 +34,6 @@ export interface NodeContext extends Held {
   readonly evictedAt?: number;
 }
 
-const effect = () => () => {};
 /** Brings the taints up to date with the conditions that the node has in the state `value`. */
 const retaint = (value: string) => ({ type: 'retaint' as const, params: { value } });
 const described = ({ context, event }: { context: NodeContext; event: NodeEvent }): NodeContext => {
@@ -42,7 +43,7 @@ const described = ({ context, event }: { context: NodeContext; event: NodeEvent 
     provisioners,
     topologyKeys,
     topology,
-  } = event as Extract<NodeEvent, { type: 'node.described' }>;
+  } = eventOf(event, 'node.described');
   const object = withTopology(withProvisioners(context.object, { provisioners, topologyKeys }), topology);
   return { ...context, object, described: status, avoidCidrs };
 };
@@ -51,12 +52,12 @@ type Claim = { context: NodeContext; event: NodeEvent };
 const takenNote = {
   type: 'note' as const,
   params: ({ context, event }: Claim) =>
-    takenWords(context.object.metadata.name, context, event as NodeClaim),
+    takenWords(context.object.metadata.name, context, eventOf(event, 'node.claim')),
 };
 const contestNote = {
   type: 'note' as const,
   params: ({ context, event }: Claim) =>
-    contestedWords(context.object.metadata.name, context, event as NodeClaim),
+    contestedWords(context.object.metadata.name, context, eventOf(event, 'node.claim')),
 };
 
 const FIRST = { guard: 'isUnheld' as const, actions: 'take' as const };
@@ -83,13 +84,13 @@ function braked<Value extends string>(value: Value) {
 export const nodeMachine = setup({
   types: { context: {} as NodeContext, events: {} as NodeEvent, tags: {} as 'settled' },
   actions: {
-    claimCidr: effect() as (arg: unknown, params: { avoid: readonly string[]; machine?: string }) => void,
-    announce: effect() as (arg: unknown, params: { fact: string }) => void,
-    noteReadiness: effect() as (arg: unknown, params: { reason: string }) => void,
-    note: effect() as (arg: unknown, params: Occurrence) => void,
+    claimCidr: effect<{ avoid: readonly string[]; machine?: string }>(),
+    announce: effect<{ fact: string }>(),
+    noteReadiness: effect<{ reason: string }>(),
+    note: effect<Occurrence>(),
     describe: assign(described),
-    take: assign(({ context, event }) => heldBy(context, event as NodeClaim, event.at)),
-    contest: assign({ contested: ({ event }) => contestedBy(event as NodeClaim, event.at) }),
+    take: assign(({ context, event }) => heldBy(context, eventOf(event, 'node.claim'), event.at)),
+    contest: assign({ contested: ({ event }) => contestedBy(eventOf(event, 'node.claim'), event.at) }),
     retaint: assign(({ context, event }, { value }: { value: string }) => {
       const conditions = conditionsIn(context, value);
       const isEvicting = context.isEvicting === true && readinessIn(conditions) !== 'True';
@@ -98,18 +99,20 @@ export const nodeMachine = setup({
     beginEviction: assign({ isEvicting: true, evictedAt: ({ event }) => event.at }),
     endEviction: assign({ isEvicting: false }),
     keepCidr: assign(({ context, event }) => {
-      const { cidr } = event as Extract<NodeEvent, { type: 'node.cidrClaimed' }>;
+      const { cidr } = eventOf(event, 'node.cidrClaimed');
       const spec = { ...context.object.spec, podCIDR: cidr, podCIDRs: [cidr] };
       return { object: { ...context.object, spec } };
     }),
     stamp: assign({ changedAt: ({ event }) => event.at }),
   },
   guards: {
-    isOther: ({ context, event }) => !isHolder(context, event as NodeClaim),
-    isOtherIdle: ({ context, event }) => !isHolder(context, event as NodeClaim) && isIdle(context, event.at),
+    isOther: ({ context, event }) => !isHolder(context, eventOf(event, 'node.claim')),
+    isOtherIdle: ({ context, event }) =>
+      !isHolder(context, eventOf(event, 'node.claim')) && isIdle(context, event.at),
     isUnheld: ({ context }) => context.holder === undefined,
     isNewContest: ({ context, event }) =>
-      !isHolder(context, event as NodeClaim) && isNewContest(context, event as NodeClaim, event.at),
+      !isHolder(context, eventOf(event, 'node.claim')) &&
+      isNewContest(context, eventOf(event, 'node.claim'), event.at),
     hasCidr: ({ context }) => cidrOf(context.object) !== '',
     isEvicting: ({ context }) => context.isEvicting === true,
     mayEvict: ({ context }, { value }: { value: string }) =>

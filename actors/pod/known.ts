@@ -1,8 +1,10 @@
 // What a pod's actor knows after a word of its node, of its users, or about its node: the report, and whether
 // the pod is ready by its containers, its gates and the machine it runs on. Pure.
+
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Toleration } from '../../schemas/pod/affinity.ts';
 import { timestamp } from '../../schemas/time.ts';
+import { kernelEffect } from '../kernel/registry/machine-types.ts';
 import { BY_TAINT, leavesAt, type NodeNow, readyOn, seenOf } from './disruption.ts';
 import type { PodEvent, PodEvict } from './events.ts';
 import { foreignConditions, readyOf, withKnownTimes } from './gates.ts';
@@ -81,8 +83,12 @@ export function orderToLeave(event: PodEvent): Pick<PodEvict, 'reason' | 'messag
   return event.type === 'pod.evict' ? event : BY_TAINT;
 }
 
-export function announceNews(before: PodContext, after: PodContext, enqueue: (action: never) => void): void {
+export function announceNews(
+  before: PodContext,
+  after: PodContext,
+  enqueue: (action: () => void) => void,
+): void {
   const { reported, ready } = before;
   const fact = factOf({ reported, ready }, { reported: after.reported, ready: after.ready });
-  if (fact) enqueue({ type: 'announce', params: { fact, node: nodeOf(before.object) } } as never);
+  if (fact) enqueue(kernelEffect({ type: 'announce', params: { fact, node: nodeOf(before.object) } }));
 }

@@ -5,11 +5,11 @@
 import { and, assign, cancel, enqueueActions, raise, setup } from 'xstate';
 import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../../schemas/same-json.ts';
-import { kernelEffects } from '../kernel/registry/machine-types.ts';
+import { effect, eventOf, kernelEffect, kernelEffects } from '../kernel/registry/machine-types.ts';
 import { withEnd } from '../kernel/verbs.ts';
 import { boundTo, leftBehind, refusedBy, replaceMs, unplacedAfter } from './binding.ts';
 import { BY_GARBAGE_COLLECTION, disruptionOf, type NodeSeen, ORPHAN_MS, PREEMPTED } from './disruption.ts';
-import type { Decision, NodeState, PodEvent } from './events.ts';
+import type { Decision, PodEvent } from './events.ts';
 import {
   announceNews,
   foreignAfter,
@@ -21,7 +21,6 @@ import {
   nodeOf,
   orderOf,
   orderToLeave,
-  type Reported,
 } from './known.ts';
 import { noted, preempted } from './leaving.ts';
 import { type Condition, isEnded, type ReportedStatus } from './status.ts';
@@ -60,7 +59,6 @@ export interface PodContext {
   readonly disruption?: Condition;
 }
 
-const effect = () => () => {};
 const grow = (firstMs: number, mostMs: number) => (arg: { context: PodContext }) =>
   Math.min(firstMs * 2 ** Math.min(arg.context.attempts, 20), mostMs);
 
@@ -79,8 +77,7 @@ function armOrphan(before: PodContext, after: PodContext, enqueue: Enqueue): voi
 }
 
 /** A deadline that belongs to no state of its own: its event bears its name. */
-const due = (type: 'eviction.due' | 'orphan.due', delay: number) =>
-  raise({ type } as never, { id: type, delay });
+const due = (type: 'eviction.due' | 'orphan.due', delay: number) => raise({ type }, { id: type, delay });
 
 /** The ways of a pod that is made to leave: its node ends it in good order, or it goes at once. */
 const LEAVE = [
@@ -97,22 +94,19 @@ export const podMachine = setup({
   types: { context: {} as PodContext, events: {} as PodEvent, tags: {} as 'settled' },
   actions: {
     place: effect(),
-    run: effect() as (
-      arg: unknown,
-      params: { node: string; order: string; isPinned: boolean; attempts: number },
-    ) => void,
-    preempt: effect() as (arg: unknown, params: Pick<PodContext, 'victims'>) => void,
-    stop: effect() as (arg: unknown, params: { node: string }) => void,
+    run: effect<{ node: string; order: string; isPinned: boolean; attempts: number }>(),
+    preempt: effect<Pick<PodContext, 'victims'>>(),
+    stop: effect<{ node: string }>(),
     ...kernelEffects,
     takeNode: enqueueActions(({ context, event, enqueue }) => {
-      const after = { ...context, ...nodeAfter(context, event as NodeState, event.at) };
+      const after = { ...context, ...nodeAfter(context, eventOf(event, 'node.state'), event.at) };
       announceNews(context, after, enqueue);
       enqueue.assign({ node: after.node, ready: after.ready });
       armOrphan(context, after, enqueue);
       const [was, is] = [leaving(context), leaving(after)];
       if (was === is || isEnding(context)) return;
       armEviction(is, event.at, enqueue);
-      if (is === undefined) enqueue(noted(context.object, 'Cancelling deletion of') as never);
+      if (is === undefined) enqueue(kernelEffect(noted(context.object, 'Cancelling deletion of')));
     }),
     /** It may bear more, or longer, than before. */
     rearm: enqueueActions(({ context, event, enqueue }) => {
@@ -132,20 +126,20 @@ export const podMachine = setup({
       const { graceSeconds, by, ...why } = orderToLeave(event);
       const object = withEnd(context.object, graceSeconds, event.at);
       enqueue.assign({ object, disruption: disruptionOf(why, event.at) });
-      if (event.type === 'eviction.due') enqueue(noted(object, 'Marking for deletion') as never);
-      if (why.reason === PREEMPTED) enqueue(preempted(object, by) as never);
-      enqueue({ type: 'announce', params: { fact: 'evicted', reason: why.reason } } as never);
-      enqueue({ type: 'announce', params: { fact: 'deleting' } } as never);
+      if (event.type === 'eviction.due') enqueue(kernelEffect(noted(object, 'Marking for deletion')));
+      if (why.reason === PREEMPTED) enqueue(kernelEffect(preempted(object, by)));
+      enqueue(kernelEffect({ type: 'announce', params: { fact: 'evicted', reason: why.reason } }));
+      enqueue(kernelEffect({ type: 'announce', params: { fact: 'deleting' } }));
     }),
     orphan: assign({ disruption: ({ event }) => disruptionOf(BY_GARBAGE_COLLECTION, event.at) }),
-    bind: assign(({ context, event }) => boundTo(context, event as never)),
-    unbind: assign(({ context, event }) => refusedBy(context, event as never)),
+    bind: assign(({ context, event }) => boundTo(context, eventOf(event, 'pod.granted'))),
+    unbind: assign(({ context, event }) => refusedBy(context, eventOf(event, 'pod.refused'))),
     leave: assign(({ context }) => leftBehind(context)),
-    keepWhy: assign(({ context, event }) => unplacedAfter(context, event as never)),
+    keepWhy: assign(({ context, event }) => unplacedAfter(context, eventOf(event, 'pod.unplaced'))),
     /** A node that only knows that nothing is left has no status to tell. */
     keepReport: assign(({ context, event }) => {
-      const { counter, status } = event as Reported;
-      const known = 'phase' in status ? knownAfter(context, event as Reported) : {};
+      const { counter, status } = eventOf(event, 'node.reported');
+      const known = 'phase' in status ? knownAfter(context, eventOf(event, 'node.reported')) : {};
       return { ...known, counter, attempts: 0 };
     }),
     keepForeign: assign(({ context, event }) => foreignAfter(context, event.at)),
@@ -153,17 +147,19 @@ export const podMachine = setup({
       const after = { ...context, ...foreignAfter(context, event.at) };
       announceNews(context, after, enqueue);
     }),
-    keepCounter: assign({ counter: ({ event }) => (event as Reported).counter }),
+    keepCounter: assign({ counter: ({ event }) => eventOf(event, 'node.reported').counter }),
     announceBinding: enqueueActions(({ context, enqueue }) => {
-      enqueue({ type: 'announce', params: { fact: 'scheduled', node: nodeOf(context.object) } } as never);
+      enqueue(
+        kernelEffect({ type: 'announce', params: { fact: 'scheduled', node: nodeOf(context.object) } }),
+      );
     }),
     announceYielding: enqueueActions(({ context, event, enqueue }) => {
-      const { message } = event as Extract<PodEvent, { type: 'pod.gaveWay' }>;
+      const { message } = eventOf(event, 'pod.gaveWay');
       const params = { fact: 'unscheduled', node: nodeOf(context.object), message };
-      enqueue({ type: 'announce', params } as never);
+      enqueue(kernelEffect({ type: 'announce', params }));
     }),
     announceReport: enqueueActions(({ context, event, enqueue }) => {
-      announceNews(context, { ...context, ...knownAfter(context, event as Reported) }, enqueue);
+      announceNews(context, { ...context, ...knownAfter(context, eventOf(event, 'node.reported')) }, enqueue);
     }),
     tryAgain: assign({ attempts: ({ context }) => context.attempts + 1 }),
     restart: assign({ attempts: 0 }),
@@ -171,13 +167,13 @@ export const podMachine = setup({
   guards: {
     /** From the pod's own node, about this very pod, and newer than what is known. */
     isNews: ({ context, event }) => {
-      const { uid, node, counter } = event as Reported;
+      const { uid, node, counter } = eventOf(event, 'node.reported');
       const { object } = context;
       return uid === object.metadata.uid && node === nodeOf(object) && counter > context.counter;
     },
     /** From its own node, and other than what is known. */
     isNodeNews: ({ context, event }) => {
-      const news = event as NodeState;
+      const news = eventOf(event, 'node.state');
       const next = nodeAfter(context, news, event.at).node;
       return news.node === nodeOf(context.object) && !sameJson(next, context.node);
     },
@@ -196,10 +192,10 @@ export const podMachine = setup({
     isForced: ({ context }) => context.object.metadata.deletionGracePeriodSeconds === 0,
     /** A refusal that comes late must not unbind what was ordered anew since and may run already. */
     isOfNewestOrder: ({ context, event }) =>
-      (event as Extract<PodEvent, { type: 'pod.refused' | 'pod.gaveWay' }>).order === orderOf(context),
-    isGone: ({ event }) => (event as Reported).gone,
-    isUntold: ({ context, event }) => isUntold(context.object, event as Reported),
-    isEnded: ({ event }) => isEnded((event as Reported).status as ReportedStatus),
+      eventOf(event, 'pod.refused', 'pod.gaveWay').order === orderOf(context),
+    isGone: ({ event }) => eventOf(event, 'node.reported').gone,
+    isUntold: ({ context, event }) => isUntold(context.object, eventOf(event, 'node.reported')),
+    isEnded: ({ event }) => isEnded(eventOf(event, 'node.reported').status as ReportedStatus),
   },
   delays: {
     replace: ({ context }) => replaceMs(context),

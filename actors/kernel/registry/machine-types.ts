@@ -81,3 +81,22 @@ export type ActionOf<M> =
   M extends StateMachine<any, any, any, any, infer Action, any, any, any, any, any, any, any, any, any>
     ? Action
     : never;
+
+/** Narrows the event in a named action or guard, which xstate types as any of the machine's. Throws for another. */
+export function eventOf<Event extends { readonly type: string }, Type extends Event['type']>(
+  event: Event,
+  ...types: Type[]
+): Extract<Event, { type: Type }> {
+  if ((types as string[]).includes(event.type)) return event as Extract<Event, { type: Type }>;
+  throw new Error(`expected the event ${types.join(' or ')}, not ${event.type}`);
+}
+
+type KernelEffects = typeof kernelEffects;
+type KernelEffect = {
+  [Type in keyof KernelEffects]: { type: Type; params: Parameters<KernelEffects[Type]>[1] };
+};
+
+/** A kernel effect for `enqueue` inside `setup()`, where xstate does not know the machine's actions yet. */
+export function kernelEffect(action: KernelEffect[keyof KernelEffect]): () => void {
+  return action as never;
+}

@@ -1,10 +1,12 @@
 // The decisions of a PersistentVolumeClaim: it asks for the volume that was found for it, or has one made, and stays
 // until no pod uses it. What there is for it `next.ts` says; one for which there is nothing waits for ever. It never
 // touches the world.
+
 import { assign, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { Occurrence } from '../../kernel/definition.ts';
+import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
 import { CLAIM_PROTECTION, isEnding, isProtectedBy, letGo, protectedBy } from '../finalizers.ts';
 import { isLarger } from '../fit.ts';
 import { DETACH_WITHIN_MS } from '../persistent/attachments.ts';
@@ -42,9 +44,6 @@ export interface ClaimContext {
   readonly missing?: { readonly since: number; readonly repeats: number };
 }
 
-type Event<Type extends ClaimEvent['type']> = Extract<ClaimEvent, { type: Type }>;
-
-const effect = () => () => {};
 const grown = (count: number, mostMs: number) => Math.min(1_000 * 2 ** Math.min(count, 20), mostMs);
 
 const says = (
@@ -88,29 +87,26 @@ const AGAIN = { target: 'binding', actions: 'ask' } as const;
 export const claimMachine = setup({
   types: { context: {} as ClaimContext, events: {} as ClaimEvent, tags: {} as 'settled' },
   actions: {
-    bind: effect() as (arg: unknown, params: { volume: string }) => void,
-    provision: effect() as (
-      arg: unknown,
-      params: { order: Order; repeats: number; isFirst: boolean },
-    ) => void,
-    expand: effect() as (arg: unknown, params: { volume: string }) => void,
+    bind: effect<{ volume: string }>(),
+    provision: effect<{ order: Order; repeats: number; isFirst: boolean }>(),
+    expand: effect<{ volume: string }>(),
     checkUses: effect(),
-    note: effect() as (arg: unknown, params: Occurrence) => void,
-    announce: effect() as (arg: unknown, params: { fact: string; volume: string }) => void,
+    note: effect<Occurrence>(),
+    announce: effect<{ fact: string; volume: string }>(),
     protect: assign({ object: ({ context }) => protectedBy(CLAIM_PROTECTION, context.object) }),
     letGo: assign({ object: ({ context, event }) => letGo(CLAIM_PROTECTION, context.object, event.at) }),
     /** No pod has gone elsewhere: all nodes have their turn again. */
-    keepWhy: assign({ waits: ({ event }) => (event as Event<'claim.waits'>).waits, failedOn: undefined }),
+    keepWhy: assign({ waits: ({ event }) => eventOf(event, 'claim.waits').waits, failedOn: undefined }),
     classify: assign({
-      object: ({ context, event }) => withClass(context.object, (event as Event<'claim.classed'>).name),
+      object: ({ context, event }) => withClass(context.object, eventOf(event, 'claim.classed').name),
     }),
     ask: assign({
-      asks: ({ event }) => (event as Event<'claim.match' | 'claim.provisioned'>).volume,
+      asks: ({ event }) => eventOf(event, 'claim.match', 'claim.provisioned').volume,
       order: undefined,
       attempts: 0,
     }),
     order: assign(({ context, event }) => {
-      const { order } = event as Event<'claim.provision'>;
+      const { order } = eventOf(event, 'claim.provision');
       const failedOn = context.failedOn?.filter((node) => node !== order.node);
       return {
         order,
@@ -122,18 +118,18 @@ export const claimMachine = setup({
       };
     }),
     take: assign(({ context, event }) => {
-      const { volume, capacity, accessModes } = event as Event<'claim.bound'>;
+      const { volume, capacity, accessModes } = eventOf(event, 'claim.bound');
       const object = boundTo(context.object, volume);
       const done = { asks: undefined, waits: undefined, failedOn: undefined, isLost: undefined };
       return { object, has: { capacity, accessModes }, ...done, attempts: 0, repeats: 0 };
     }),
     enlarge: assign(({ context, event }) => {
-      const { storage } = event as Event<'claim.expanded'>;
+      const { storage } = eventOf(event, 'claim.expanded');
       const has = { ...context.has!, capacity: { ...context.has!.capacity, storage } };
       return { has, repeats: 0, waitsForRoomSince: undefined, trouble: undefined };
     }),
     waitForRoom: assign({ waitsForRoomSince: ({ event }) => event.at }),
-    stumble: assign({ trouble: ({ event }) => (event as Event<'claim.unexpanded'>).message }),
+    stumble: assign({ trouble: ({ event }) => eventOf(event, 'claim.unexpanded').message }),
     lose: assign({ isLost: true }),
     forget: assign({ asks: undefined, order: undefined }),
     fail: assign(({ context: { object, order, failedOn = [], attempts } }) => ({
@@ -144,7 +140,7 @@ export const claimMachine = setup({
       attempts: attempts + 1,
     })),
     passOn: assign(({ context, event }) => {
-      const { node } = event as Event<'claim.passedOn'>;
+      const { node } = eventOf(event, 'claim.passedOn');
       return { order: { ...context.order!, node, isChosen: false }, passedOnAt: context.repeats };
     }),
     miss: assign(({ context: { missing, repeats }, event }) => {
@@ -155,32 +151,31 @@ export const claimMachine = setup({
   },
   guards: {
     isNews: ({ context, event }) => {
-      const { reason, message } = (event as Event<'claim.waits'>).waits;
+      const { reason, message } = eventOf(event, 'claim.waits').waits;
       return reason !== context.waits?.reason || message !== context.waits.message;
     },
     /** A late answer is about a volume that it asks for no more. */
-    isAsked: ({ context, event }) =>
-      (event as Event<'claim.bound' | 'claim.refused'>).volume === context.asks,
+    isAsked: ({ context, event }) => eventOf(event, 'claim.bound', 'claim.refused').volume === context.asks,
     /** So is one that has had it before. */
     isAskedAgain: ({ context, event }) =>
-      context.has !== undefined && (event as Event<'claim.refused'>).volume === context.asks,
+      context.has !== undefined && eventOf(event, 'claim.refused').volume === context.asks,
     /** A late answer may be that of a node that it asks no more. */
     isOfMaker: ({ context, event }) => {
-      const { node } = event as Event<'claim.unprovisioned'>;
+      const { node } = eventOf(event, 'claim.unprovisioned', 'claim.unmade');
       return node === context.order?.node;
     },
     isPassedOnce: ({ context: { order, repeats, passedOnAt }, event }) =>
-      (event as Event<'claim.passedOn'>).from === order?.node && passedOnAt !== repeats,
-    isFromMaker: ({ context, event }) => (event as Event<'claim.passedOn'>).from === context.order?.node,
+      eventOf(event, 'claim.passedOn').from === order?.node && passedOnAt !== repeats,
+    isFromMaker: ({ context, event }) => eventOf(event, 'claim.passedOn').from === context.order?.node,
     /** Who deletes the Node of a living machine has it made anew, which takes until its pods have ended. */
     isLongMissing: ({ context: { order, missing, repeats }, event }) =>
-      (event as Event<'claim.unmade'>).node === order?.node &&
+      eventOf(event, 'claim.unmade').node === order?.node &&
       missing?.repeats === repeats - 1 &&
       event.at - missing.since >= DETACH_WITHIN_MS,
     isEnding: ({ context }) => isEnding(context.object),
     isForced: ({ context }) => isEnding(context.object) && !isProtectedBy(CLAIM_PROTECTION, context.object),
     isFirstWait: ({ context }) => context.waitsForRoomSince === undefined,
-    isNewTrouble: ({ context, event }) => (event as Event<'claim.unexpanded'>).message !== context.trouble,
+    isNewTrouble: ({ context, event }) => eventOf(event, 'claim.unexpanded').message !== context.trouble,
     /** It asks for more than it has. */
     isTooSmall: ({ context }) => isLarger(context.object.spec as ClaimSpec, context.has?.capacity),
   },

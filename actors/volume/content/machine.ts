@@ -1,15 +1,16 @@
 // The decisions of a VolumeSnapshotContent: it has the driver take the snapshot, waits until volumes can be made of
 // it, and has it removed when no VolumeSnapshot has it any more, unless it is to be kept. It never touches the world.
+
 import { assign, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { Occurrence } from '../../kernel/definition.ts';
+import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
 import { CONTENT_PROTECTION, isEnding, isProtectedBy, letGo, protectedBy } from '../finalizers.ts';
 import type { ContentEvent } from './events.ts';
 
 type Event<Type extends ContentEvent['type']> = Extract<ContentEvent, { type: Type }>;
-type Trouble = Event<'content.refused' | 'content.stuck'>;
 
 export interface ContentContext {
   readonly object: KubeObject;
@@ -41,7 +42,6 @@ export function refusalFor(content: KubeObject, { snapshot }: Event<'content.cla
   return isEnding(content) ? `VolumeSnapshotContent [${name}] is being deleted` : undefined;
 }
 
-const effect = () => () => {};
 const grown = (count: number, mostMs: number) => Math.min(1_000 * 2 ** Math.min(count, 20), mostMs);
 
 const says = (reason: string, what: string) =>
@@ -50,7 +50,7 @@ const says = (reason: string, what: string) =>
     params: ({ event }: { event: ContentEvent }): Occurrence => ({
       type: 'Warning',
       reason,
-      message: `${what}: ${(event as Trouble).message}`,
+      message: `${what}: ${eventOf(event, 'content.refused', 'content.stuck').message}`,
     }),
   }) as const;
 const UNTAKEN = [says('SnapshotCreationFailed', 'Failed to create snapshot'), 'stumble'] as const;
@@ -60,25 +60,28 @@ const STILL_UNTAKEN = { guard: 'isNewTrouble', actions: UNTAKEN } as const;
 export const contentMachine = setup({
   types: { context: {} as ContentContext, events: {} as ContentEvent, tags: {} as 'settled' },
   actions: {
-    take: effect() as (arg: unknown, params: { repeats: number }) => void,
+    take: effect<{ repeats: number }>(),
     verify: effect(),
-    remove: effect() as (arg: unknown, params: { handle: string }) => void,
-    note: effect() as (arg: unknown, params: Occurrence) => void,
+    remove: effect<{ handle: string }>(),
+    note: effect<Occurrence>(),
     protect: assign({ object: ({ context }) => protectedBy(CONTENT_PROTECTION, context.object) }),
     letGo: assign({ object: ({ context, event }) => letGo(CONTENT_PROTECTION, context.object, event.at) }),
     bind: assign({
       object: ({ context: { object }, event }) => {
-        const { uid } = (event as Event<'content.claim'>).snapshot;
+        const { uid } = eventOf(event, 'content.claim').snapshot;
         const volumeSnapshotRef = { ...specOf(object).volumeSnapshotRef, uid };
         return { ...object, spec: { ...object.spec, volumeSnapshotRef } };
       },
     }),
     keep: assign(({ event }) => {
-      const { type: _type, at: _at, ...taken } = event as Event<'content.taken'>;
+      const { type: _type, at: _at, ...taken } = eventOf(event, 'content.taken');
       return { taken, error: undefined, attempts: 0 };
     }),
     stumble: assign({
-      error: ({ event }) => ({ message: (event as Trouble).message, time: timestamp(event.at) }),
+      error: ({ event }) => ({
+        message: eventOf(event, 'content.refused', 'content.stuck').message,
+        time: timestamp(event.at),
+      }),
     }),
     fail: assign({ attempts: ({ context }) => context.attempts + 1 }),
     repeat: assign({ repeats: ({ context }) => context.repeats + 1 }),
@@ -89,12 +92,13 @@ export const contentMachine = setup({
     isForced: ({ context }) => isEnding(context.object) && !isProtectedBy(CONTENT_PROTECTION, context.object),
     isNothing: ({ context }) => isEnding(context.object) && handleOf(context) === undefined,
     isUnready: ({ context }) => context.taken?.isReady !== true,
-    saysReady: ({ event }) => (event as Event<'content.taken'>).isReady,
+    saysReady: ({ event }) => eventOf(event, 'content.taken').isReady,
     mayHave: ({ context, event }) =>
-      refusalFor(context.object, event as Event<'content.claim'>) === undefined,
+      refusalFor(context.object, eventOf(event, 'content.claim')) === undefined,
     isToRemove: ({ context }) => specOf(context.object).deletionPolicy === 'Delete',
     isToKeep: ({ context }) => specOf(context.object).deletionPolicy !== 'Delete',
-    isNewTrouble: ({ context, event }) => (event as Trouble).message !== context.error?.message,
+    isNewTrouble: ({ context, event }) =>
+      eventOf(event, 'content.refused', 'content.stuck').message !== context.error?.message,
   },
   delays: {
     again: ({ context }) => grown(context.repeats, 60_000),

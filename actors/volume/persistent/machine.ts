@@ -1,9 +1,11 @@
 // The decisions of a PersistentVolume: it gives itself to one claim, to as many pods as its access modes allow, and
 // when its claim is gone keeps its data or has it removed. It never touches the world.
-import { assign, enqueueActions, raise, setup } from 'xstate';
+
+import { assign, enqueueActions, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { Occurrence } from '../../kernel/definition.ts';
+import { effect, eventOf, kernelEffect } from '../../kernel/registry/machine-types.ts';
 import { isEnding, isProtectedBy, letGo, protectedBy, VOLUME_PROTECTION } from '../finalizers.ts';
 import { mismatch } from '../fit.ts';
 import {
@@ -56,9 +58,8 @@ function givenUp(context: VolumeContext, isMeant: (one: Attachment) => boolean) 
   return { attachments, lostMachines: [...new Set(machines)].filter((one) => !left.includes(one)) };
 }
 
-const effect = () => () => {};
 const failed = ({ event }: { event: VolumeEvent }): Occurrence => {
-  const { message } = event as Event<'volume.stuck'>;
+  const { message } = eventOf(event, 'volume.stuck');
   return { type: 'Warning', reason: 'VolumeFailedDelete', message };
 };
 
@@ -82,58 +83,58 @@ export const volumeMachine = setup({
   types: { context: {} as VolumeContext, events: {} as VolumeEvent, tags: {} as 'settled' },
   actions: {
     verify: effect(),
-    remove: effect() as (arg: unknown, params: { lostMachines: readonly string[] }) => void,
-    note: effect() as (arg: unknown, params: Occurrence) => void,
-    announce: effect() as (arg: unknown, params: { fact: string }) => void,
+    remove: effect<{ lostMachines: readonly string[] }>(),
+    note: effect<Occurrence>(),
+    announce: effect<{ fact: string }>(),
     protect: assign({ object: ({ context }) => protectedBy(VOLUME_PROTECTION, context.object) }),
     letGo: assign({ object: ({ context, event }) => letGo(VOLUME_PROTECTION, context.object, event.at) }),
     bind: assign({
-      object: ({ context, event }) => boundTo(context.object, (event as Event<'volume.claim'>).claim),
+      object: ({ context, event }) => boundTo(context.object, eventOf(event, 'volume.claim').claim),
     }),
     unbind: assign({ object: ({ context }) => withoutClaim(context.object) }),
     attach: assign({
       attachments: ({ context, event }) =>
-        attached(context.attachments, event as Event<'volume.attach'>, event.at),
+        attached(context.attachments, eventOf(event, 'volume.attach'), event.at),
       lostMachines: ({ context: { lostMachines = [] }, event }) => {
-        const { machine, takenFrom = [] } = event as Event<'volume.attach'>;
+        const { machine, takenFrom = [] } = eventOf(event, 'volume.attach');
         return lostMachines.filter((one) => one !== machine && !takenFrom.includes(one));
       },
     }),
     detach: assign({
       attachments: ({ context, event }) => {
-        const { node, uid } = event as Event<'volume.detach'>;
+        const { node, uid } = eventOf(event, 'volume.detach');
         return without(context.attachments, (pod, one) => pod === uid && one.node === node);
       },
     }),
     giveUp: assign(({ context, event }) => {
-      const { nodes } = event as Event<'volume.nodesGone'>;
+      const { nodes } = eventOf(event, 'volume.nodesGone');
       return givenUp(context, ({ node }) => nodes.includes(node));
     }),
     /** Begun anew with each Node: the machine that was lost last has its time, too. */
     loseNodes: enqueueActions(({ context, event, enqueue }) => {
-      const lost = event as Event<'volume.nodesDeleted' | 'volume.nodeReplaced'>;
+      const lost = eventOf(event, 'volume.nodesDeleted', 'volume.nodeReplaced');
       const isReplaced = lost.type === 'volume.nodeReplaced';
       const nodes = isReplaced ? [lost.node] : lost.nodes;
       const isMeant = (pod: string, { node }: Attachment) =>
         nodes.includes(node) && (!isReplaced || lost.pods.includes(pod));
       enqueue.assign({ attachments: marked(context.attachments, isMeant, { isLost: true, isReplaced }) });
-      enqueue({ type: 'note', params: lostWords(nodes, isReplaced) } as never);
-      enqueue(raise({ type: 'detach.due' } as never, { id: 'detach.due', delay: DETACH_WITHIN_MS }) as never);
+      enqueue(kernelEffect({ type: 'note', params: lostWords(nodes, isReplaced) }));
+      enqueue.raise({ type: 'detach.due', at: event.at }, { id: 'detach.due', delay: DETACH_WITHIN_MS });
     }),
     findPods: assign({
       attachments: ({ context, event }) => {
-        const { pods } = event as Event<'volume.nodesBack'>;
+        const { pods } = eventOf(event, 'volume.nodesBack');
         return marked(context.attachments, (pod) => pods.includes(pod), { isLost: false });
       },
     }),
     giveUpLost: assign(({ context }) => givenUp(context, ({ isLost }) => isLost === true)),
     grow: assign({
       object: ({ context: { object }, event }) => {
-        const { sizeBytes, isNodeExpansionDeferred } = event as Event<'volume.grown'>;
+        const { sizeBytes, isNodeExpansionDeferred } = eventOf(event, 'volume.grown');
         return expandedTo(object, sizeBytes, isNodeExpansionDeferred);
       },
     }),
-    stumble: assign({ trouble: ({ event }) => (event as Event<'volume.stuck'>).message }),
+    stumble: assign({ trouble: ({ event }) => eventOf(event, 'volume.stuck').message }),
     tryAgain: assign({ attempts: ({ context }) => context.attempts + 1 }),
     restart: assign({ attempts: 0, trouble: undefined }),
   },
@@ -144,11 +145,11 @@ export const volumeMachine = setup({
     /** Nobody's any more, and on its way out. */
     isAbandoned: ({ context: { object } }) => !specOf(object).claimRef?.uid && isEnding(object),
     isProvisioned: ({ context }) => isProvisioned(context.object),
-    mayHave: ({ context, event }) => refusalFor(context.object, event as Event<'volume.claim'>) === undefined,
+    mayHave: ({ context, event }) => refusalFor(context.object, eventOf(event, 'volume.claim')) === undefined,
     mayAttach: ({ context, event }) =>
-      refusalOf(specOf(context.object), context.attachments, event as Event<'volume.attach'>) === undefined,
+      refusalOf(specOf(context.object), context.attachments, eventOf(event, 'volume.attach')) === undefined,
     isAttached: ({ context, event }) => {
-      const { node, uid } = event as Event<'volume.detach'>;
+      const { node, uid } = eventOf(event, 'volume.detach');
       return context.attachments[uid]?.node === node;
     },
     /** Its data is to go with it, and nobody uses it any more. */
@@ -161,7 +162,7 @@ export const volumeMachine = setup({
     isLeftAlone: ({ context: { object, trouble } }) =>
       isEnding(object) && trouble !== undefined && !isProvisioned(object),
     isForced: ({ context }) => isEnding(context.object) && !isProtectedBy(VOLUME_PROTECTION, context.object),
-    isNewTrouble: ({ context, event }) => (event as Event<'volume.stuck'>).message !== context.trouble,
+    isNewTrouble: ({ context, event }) => eventOf(event, 'volume.stuck').message !== context.trouble,
   },
   delays: { again: ({ context }) => Math.min(1_000 * 2 ** Math.min(context.attempts, 20), 300_000) },
 }).createMachine({

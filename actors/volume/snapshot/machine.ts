@@ -1,9 +1,11 @@
 // The decisions of a VolumeSnapshot: it has a content made for it, or asks for the one it names, shows what that says,
 // and takes it along when it goes, if its class says so. What there is for it `next.ts` says. It never touches the
 // world.
+
 import { assign, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
+import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
 import type { Waits } from '../claim/events.ts';
 import { isEnding, isProtectedBy, letGo, protectedBy, SNAPSHOT_PROTECTION } from '../finalizers.ts';
 import type { Seen, SnapshotEvent, SnapshotOrder } from './events.ts';
@@ -27,7 +29,6 @@ export interface SnapshotContext {
 
 type Event<Type extends SnapshotEvent['type']> = Extract<SnapshotEvent, { type: Type }>;
 
-const effect = () => () => {};
 const failed = ({ message }: Event<'snapshot.refused'>): Waits => ({
   type: 'Warning',
   reason: 'SnapshotBindFailed',
@@ -37,43 +38,43 @@ const failed = ({ message }: Event<'snapshot.refused'>): Waits => ({
 export const snapshotMachine = setup({
   types: { context: {} as SnapshotContext, events: {} as SnapshotEvent, tags: {} as 'settled' },
   actions: {
-    bind: effect() as (arg: unknown, params: NonNullable<SnapshotContext['asks']>) => void,
+    bind: effect<NonNullable<SnapshotContext['asks']>>(),
     drop: effect(),
-    report: effect() as (arg: unknown, params: { notes: readonly Waits[] }) => void,
+    report: effect<{ notes: readonly Waits[] }>(),
     protect: assign({ object: ({ context }) => protectedBy(SNAPSHOT_PROTECTION, context.object) }),
     letGo: assign({ object: ({ context, event }) => letGo(SNAPSHOT_PROTECTION, context.object, event.at) }),
     classify: assign({
       object: ({ context: { object }, event }) => {
-        const { name: volumeSnapshotClassName } = event as Event<'snapshot.classed'>;
+        const { name: volumeSnapshotClassName } = eventOf(event, 'snapshot.classed');
         return { ...object, spec: { ...object.spec, volumeSnapshotClassName } };
       },
     }),
     keepWhy: assign(({ event }) => {
-      const { waits, at } = event as Event<'snapshot.waits'>;
+      const { waits, at } = eventOf(event, 'snapshot.waits');
       return { waits, since: timestamp(at) };
     }),
     order: assign(({ context, event }) => {
-      const { order } = event as Event<'snapshot.take'>;
+      const { order } = eventOf(event, 'snapshot.take');
       return { asks: { content: contentNameFor(context.object), order } };
     }),
     ask: assign(({ event }) => {
-      const { content } = event as Event<'snapshot.match'>;
+      const { content } = eventOf(event, 'snapshot.match');
       return { asks: { content } };
     }),
     take: assign(({ event }) => {
-      const { content } = event as Event<'snapshot.bound'>;
+      const { content } = eventOf(event, 'snapshot.bound');
       return { content, asks: undefined, waits: undefined, since: undefined, repeats: 0 };
     }),
     fail: assign(({ context, event }) => {
-      const waits = failed(event as Event<'snapshot.refused'>);
+      const waits = failed(eventOf(event, 'snapshot.refused'));
       return { waits, since: timestamp(event.at), asks: undefined, repeats: context.repeats + 1 };
     }),
-    see: assign({ seen: ({ event }) => (event as Event<'snapshot.seen'>).seen }),
+    see: assign({ seen: ({ event }) => eventOf(event, 'snapshot.seen').seen }),
     repeat: assign({ repeats: ({ context }) => context.repeats + 1 }),
   },
   guards: {
     isNews: ({ context, event }) => {
-      const { reason, message } = (event as Event<'snapshot.waits'>).waits;
+      const { reason, message } = eventOf(event, 'snapshot.waits').waits;
       return reason !== context.waits?.reason || message !== context.waits.message;
     },
     isEnding: ({ context }) => isEnding(context.object),
