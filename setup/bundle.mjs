@@ -5,7 +5,7 @@ import { join } from 'node:path';
 
 /** Libraries written for `require` look for it. */
 const REQUIRE =
-  "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);";
+  "import { createRequire as requireAt } from 'node:module'; const require = requireAt(import.meta.url);";
 
 /** Bundles the sources of the command, which compile. */
 export async function bundleCommand(root) {
