@@ -7,6 +7,7 @@ export {
   type EffectScope,
   type PerformEffect,
 } from './actors/kernel/definition.ts';
+export type { RecordUpgrade } from './actors/kernel/record.ts';
 export { defineKind } from './actors/kernel/registry/define-kind.ts';
 export {
   effect,
@@ -22,7 +23,6 @@ export { renameStates } from './actors/kernel/registry/rename-states.ts';
 export type { ObjectOf, UserKindOptions, UserWatch } from './actors/kernel/registry/user-kind.ts';
 export type { UserScope } from './actors/kernel/registry/user-scope.ts';
 export type { Retention } from './actors/kernel/store/retention.ts';
-export type { RecordUpgrade } from './actors/kernel/versions.ts';
 export { type Agent, type AgentOptions, startAgent } from './actors/node/agent/agent.ts';
 export { Cluster, type ClusterOptions, type NatsTarget, startCluster } from './lab/cluster.ts';
 export { type SimulatedNodeOptions, startSimulatedNode } from './lab/sim/node.ts';

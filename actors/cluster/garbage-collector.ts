@@ -15,7 +15,7 @@ import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
 import { patchMetadata } from '../kernel/dispatch/writes.ts';
 import { decodeRecord } from '../kernel/record.ts';
 import { PROPAGATION } from '../kernel/verbs.ts';
-import type { Seen } from '../kernel/view.ts';
+import type { ViewEntry } from '../kernel/view-entry.ts';
 
 type Policy = keyof typeof PROPAGATION;
 
@@ -66,11 +66,11 @@ class GarbageCollector {
     for (const unsubscribe of this.unsubscribe) unsubscribe();
   }
 
-  verbFor(entry: Seen): AnyEventObject | undefined {
+  verbFor(entry: ViewEntry): AnyEventObject | undefined {
     return this.asDependent(entry) ?? this.asOwner(entry);
   }
 
-  private asDependent(entry: Seen): AnyEventObject | undefined {
+  private asDependent(entry: ViewEntry): AnyEventObject | undefined {
     const edges = this.edges.get(entry.key);
     if (!edges) return undefined;
     for (const edge of edges) {
@@ -85,7 +85,7 @@ class GarbageCollector {
     return isGarbage ? deletion(entry) : undefined;
   }
 
-  private asOwner(entry: Seen): AnyEventObject | undefined {
+  private asOwner(entry: ViewEntry): AnyEventObject | undefined {
     const policy = this.waiting.get(entry.key);
     if (!policy) return undefined;
     const { uid, finalizers = [] } = entry.record.object.metadata;
@@ -135,7 +135,7 @@ class GarbageCollector {
     }
   }
 
-  private read(entry: Seen): void {
+  private read(entry: ViewEntry): void {
     this.update(entry.key, entry.record.object.metadata);
     entry.compact();
   }
@@ -204,21 +204,21 @@ function policyOf({ deletionTimestamp, finalizers = [] }: ObjectMeta): Policy | 
 }
 
 /** A Job's finalizer holds each pod until it is counted. Without the Job it would hold the pod forever. */
-function isTracked({ record }: Seen): boolean {
+function isTracked({ record }: ViewEntry): boolean {
   return record.object.metadata.finalizers?.includes(JOB_TRACKING) === true;
 }
 
-function needsDeletion(entry: Seen): boolean {
+function needsDeletion(entry: ViewEntry): boolean {
   return entry.record.object.metadata.deletionTimestamp === undefined || isTracked(entry);
 }
 
-function patch(entry: Seen, metadata: Partial<ObjectMeta>): AnyEventObject {
+function patch(entry: ViewEntry, metadata: Partial<ObjectMeta>): AnyEventObject {
   const untracked = isTracked(entry) && { finalizers: withoutTracking(entry.record.object.metadata) };
   return patchMetadata(entry, { ...untracked, ...metadata });
 }
 
 /** At the observed revision only, since the object may have been adopted meanwhile. */
-function deletion(entry: Seen, propagationPolicy?: Policy): AnyEventObject {
+function deletion(entry: ViewEntry, propagationPolicy?: Policy): AnyEventObject {
   if (isTracked(entry)) return patch(entry, {});
   const preconditions = { resourceVersion: String(entry.revision) };
   return { type: 'object.delete', body: { preconditions, propagationPolicy } };

@@ -6,8 +6,7 @@ import { checkedOptions, deleteOptionsOf, type Options } from '../../messaging/v
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { matches } from '../../schemas/selector.ts';
-import type { OwnVerb } from '../kernel/definition.ts';
-import type { Host } from '../kernel/host.ts';
+import type { OwnVerb, VerbHost } from '../kernel/definition.ts';
 import { decodeRecord, stateOf } from '../kernel/record.ts';
 import { notFound } from '../kernel/verbs.ts';
 import { type BudgetContext, verdictOn } from './budget.ts';
@@ -74,7 +73,7 @@ function optionsOf({ name, namespace }: ActorId, given: unknown, header: Options
   return options;
 }
 
-async function podAt(id: ActorId, host: Host): Promise<{ pod: KubeObject; revision: number }> {
+async function podAt(id: ActorId, host: VerbHost): Promise<{ pod: KubeObject; revision: number }> {
   const entry = await host.bucket.get(keyOf(id));
   if (entry?.operation !== 'put') throw notFound(id);
   return { pod: decodeRecord(entry.value, entry.key).object, revision: entry.revision };
@@ -105,7 +104,7 @@ function isBudgeted({ metadata, status }: KubeObject): boolean {
   );
 }
 
-async function claim(id: ActorId, pod: KubeObject, host: Host, isDryRun: boolean): Promise<void> {
+async function claim(id: ActorId, pod: KubeObject, host: VerbHost, isDryRun: boolean): Promise<void> {
   const budget = await budgetOf(id, pod, host);
   if (!budget) return;
   const { name, namespace } = budget.metadata;
@@ -126,7 +125,7 @@ async function claim(id: ActorId, pod: KubeObject, host: Host, isDryRun: boolean
 async function verdictNow(
   id: ActorId,
   asked: Parameters<typeof verdictOn>[0],
-  { bucket }: Host,
+  { bucket }: VerbHost,
 ): Promise<ClaimAnswer> {
   const entry = await bucket.get(keyOf(id));
   if (entry?.operation !== 'put') return { granted: true };
@@ -138,7 +137,7 @@ async function verdictNow(
 async function budgetOf(
   { namespace }: ActorId,
   { metadata }: KubeObject,
-  { view, bucket }: Host,
+  { view, bucket }: VerbHost,
 ): Promise<KubeObject | undefined> {
   await view.reach(await bucket.lastRevision());
   const found: KubeObject[] = [];

@@ -1,10 +1,10 @@
 // What other objects say about one that is about to be made: fields that its kind fills in by them, before it
 // is stored for the first time. Asked where the actor is, so that it holds for every way in which an object
 // comes to be.
+
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
-import type { Bucket } from '../../messaging/ports.ts';
+import type { Bucket, World } from '../../messaging/ports.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { ActorDefinition } from './definition.ts';
 import type { Mail } from './mailbox.ts';
 import { decodeRecord } from './record.ts';
 import type { View } from './view.ts';
@@ -30,7 +30,7 @@ export interface Admission {
 
 /** The fields for the object that this message makes; undefined when there is nothing to ask. */
 export async function admissionOf(
-  { admission }: ActorDefinition,
+  { admission }: { readonly admission?: Admission },
   { event }: Mail,
   { view, bucket }: { readonly view: View; readonly bucket: Bucket },
 ): Promise<Admitted | undefined> {
@@ -61,3 +61,20 @@ export function keepAdmitted(
   if (missing.length === 0) return after;
   return { ...after, spec: { ...is, ...Object.fromEntries(missing.map((field) => [field, was![field]])) } };
 }
+
+export interface Claiming {
+  readonly id: ActorId;
+  /** As it is stored; undefined when it is about to be made. */
+  readonly before: KubeObject | undefined;
+  /** As the change makes it: checked, with its uid. */
+  readonly after: KubeObject;
+  readonly bucket: Bucket;
+  readonly view: View;
+  readonly world: World;
+}
+
+/**
+ * Claims what the object needs and resolves to the fields of its spec that say so; undefined when it needs nothing.
+ * Safe to repeat. Throws INVALID when it asks for what another has, INTERNAL when nothing is left.
+ */
+export type Claim = (claiming: Claiming) => Promise<Admitted | undefined>;

@@ -2,7 +2,7 @@
 // and the largest queue is trimmed first, so churn on one kind does not expire the watches of another.
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KernelLimits } from './limits.ts';
-import type { Change } from './view.ts';
+import type { Change } from './view-entry.ts';
 
 /** Estimated heap use of a change, apart from its values. */
 const OVERHEAD_BYTES = 512;

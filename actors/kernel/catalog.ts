@@ -104,7 +104,7 @@ export class Catalog {
   }
 
   /** An activation has nothing more to do for now. */
-  rested({ id }: Activation): void {
+  rested({ id }: Pick<Activation, 'id'>): void {
     this.waiting.get(shardOf(id, this.host.limits.shards))?.();
   }
 

@@ -1,31 +1,12 @@
 // What an object has to have for itself alone, such as an address: claimed before the change that needs it is stored.
 // Whoever creates the key of a claim has it, so that uniqueness needs nobody who coordinates. A claim whose change was
 // never stored is no harm: it names its object, and is swept up when that does not come to have it.
+
 import type { ActorId } from '../../messaging/identity.ts';
-import type { Bucket, World } from '../../messaging/ports.ts';
-import type { KubeObject } from '../../schemas/object.ts';
-import type { Admitted } from './admission.ts';
+import type { Admitted, Claiming } from './admission.ts';
 import { type Decision, isVerb, type Loaded } from './decide.ts';
 import type { ActorDefinition } from './definition.ts';
 import type { Mail } from './mailbox.ts';
-import type { View } from './view.ts';
-
-export interface Claiming {
-  readonly id: ActorId;
-  /** As it is stored; undefined when it is about to be made. */
-  readonly before: KubeObject | undefined;
-  /** As the change makes it: checked, with its uid. */
-  readonly after: KubeObject;
-  readonly bucket: Bucket;
-  readonly view: View;
-  readonly world: World;
-}
-
-/**
- * Claims what the object needs and resolves to the fields of its spec that say so; undefined when it needs nothing.
- * Safe to repeat. Throws INVALID when it asks for what another has, INTERNAL when nothing is left.
- */
-export type Claim = (claiming: Claiming) => Promise<Admitted | undefined>;
 
 /** What the change that was decided on needs for the object alone; undefined when it needs nothing. */
 export async function claimedFor(

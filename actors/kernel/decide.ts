@@ -19,7 +19,8 @@ import type { Mail } from './mailbox.ts';
 import { type ActorRecord, type ActorState, fencesAfter, requestsAfter, stateOf } from './record.ts';
 import { deadlinesHere, isAhead } from './set-clocks.ts';
 import type { Effect, State, Step, Stepper } from './step.ts';
-import { notFound, performVerb, VERBS, type Verb, type VerbOutcome, type VerbRequest } from './verbs.ts';
+import { VERBS, type Verb, type VerbRequest } from './verb-request.ts';
+import { notFound, performVerb, type VerbOutcome } from './verbs.ts';
 
 export interface Loaded {
   readonly record: ActorRecord;

@@ -3,21 +3,20 @@
 
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { ActorId } from '../../messaging/identity.ts';
-import type { World } from '../../messaging/ports.ts';
+import type { Bucket, Headers, World } from '../../messaging/ports.ts';
+import type { Subjects } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { Admission } from './admission.ts';
-import type { Claim } from './claims.ts';
+import type { Admission, Claim } from './admission.ts';
 import type { Observe } from './dispatch/observation.ts';
 import type { Owns, Watch } from './dispatch/watch.ts';
-import type { Host } from './host.ts';
 import type { KernelLimits } from './limits.ts';
-import type { ActorRecord } from './record.ts';
-import type { Sender } from './router.ts';
+import type { ActorRecord, RecordUpgrade } from './record.ts';
+import type { Router, Sender } from './router.ts';
 import type { CheckStep, State } from './step.ts';
-import type { RecordUpgrade } from './versions.ts';
-import type { Seen, View } from './view.ts';
+import type { View } from './view.ts';
+import type { ViewEntry } from './view-entry.ts';
 
 /** What every machine of the kernel keeps in its context; the rest is the kind's own. */
 export interface ActorContext {
@@ -64,6 +63,28 @@ export interface EffectScope {
 /** Performs one effect; what it resolves to comes back to the actor as an event. */
 export type PerformEffect = (params: any, scope: EffectScope) => Promise<AnyEventObject | undefined>;
 
+/** What a kind's own verbs may use of the host that received the request. */
+export interface VerbHost {
+  readonly name: string;
+  readonly cluster: string;
+  readonly world: World;
+  readonly limits: KernelLimits;
+  readonly subjects: Subjects;
+  readonly bucket: Bucket;
+  readonly view: View;
+  readonly router: Router;
+  readonly registry: { get(plural: string): ActorDefinition | undefined };
+  /** False after the host was paused or cut off. */
+  readonly isHeard: boolean;
+  /** Sends an event to an actor, and calls `onDone` after the commit. */
+  ask(
+    id: ActorId,
+    event: AnyEventObject,
+    sender: Sender,
+    onDone: (done: { value: unknown; headers: Headers }) => void,
+  ): Promise<void>;
+}
+
 /**
  * Performs a verb of the door that only this kind has, such as `evict`; what it resolves to is the answer. `request`:
  * the identity of the message, which a repetition has, too.
@@ -71,7 +92,7 @@ export type PerformEffect = (params: any, scope: EffectScope) => Promise<AnyEven
 export type OwnVerb = (
   id: ActorId,
   body: unknown,
-  host: Host,
+  host: VerbHost,
   request: Pick<Sender, 'id' | 'options'>,
 ) => Promise<unknown>;
 
@@ -107,7 +128,7 @@ export interface ActorDefinition {
   /** Turns what the actor owns and watches into an event for its machine. */
   readonly observe?: Observe;
   /** A cheap filter on the stored record, before any upgrade. When it is false no reconcile message is sent. */
-  readonly needsReconcile?: (entry: Seen, view: View) => boolean;
+  readonly needsReconcile?: (entry: ViewEntry, view: View) => boolean;
   /** The object's status, worked out from the state at every commit. */
   readonly status?: (state: State) => Record<string, unknown> | undefined;
   /** What the sender of an event is told, by the record before and the context after it; default `{ accepted }`. */

@@ -22,21 +22,23 @@ import { inVersion } from '../../schemas/kind.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { VERSION } from '../../schemas/version.ts';
-import type { Host } from './host.ts';
+import type { VerbHost } from './definition.ts';
 import { criteriaOf } from './listing.ts';
 import { writeNodeEvent } from './node-events.ts';
 import type { NodeRules } from './node-rules.ts';
 import { Reads, type Reply } from './reads.ts';
 import { discover, servedKind, unknownKind } from './registry/discovery.ts';
+import type { Registry } from './registry/registry.ts';
 import { apiOptionsOf, idOf, numberOf, type Options } from './requests.ts';
 import { checkKindSize } from './sizes.ts';
 import { streamOrder } from './streams.ts';
 import { usageReply } from './usage.ts';
-import { checkDepth, VERBS } from './verbs.ts';
+import { VERBS } from './verb-request.ts';
+import { checkDepth } from './verbs.ts';
 import { EVENT_VERBS, write } from './writes.ts';
 
 export interface DoorOptions {
-  readonly host: Host;
+  readonly host: VerbHost & { readonly registry: Registry };
   readonly events: Bucket;
   /** Without them nodes are not served. */
   readonly nodeRules?: NodeRules;

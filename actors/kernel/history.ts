@@ -1,7 +1,8 @@
 // What API clients may read of a view's past: the changes after a revision, and the objects as they were at one.
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
-import type { Change, Seen, View } from './view.ts';
+import type { View } from './view.ts';
+import type { Change, ViewEntry } from './view-entry.ts';
 
 /** A replaced or deleted Secret value is not served after this long. */
 const CONFIDENTIAL_MS = 10_000;
@@ -22,7 +23,7 @@ export class Snapshot {
   readonly kind: Kind;
   readonly revision: number;
   /** The old value of each key that has changed since; undefined if it did not exist. */
-  private readonly replaced = new Map<string, Seen | undefined>();
+  private readonly replaced = new Map<string, ViewEntry | undefined>();
 
   /** Errors: `GONE`. */
   constructor(view: View, kind: Kind, revision: number, nowMs: number) {
@@ -34,11 +35,11 @@ export class Snapshot {
     }
   }
 
-  get(key: string): Seen | undefined {
+  get(key: string): ViewEntry | undefined {
     return this.replaced.has(key) ? this.replaced.get(key) : this.view.get(key);
   }
 
-  *all(): Iterable<Seen> {
+  *all(): Iterable<ViewEntry> {
     for (const seen of this.view.all(this.kind.plural)) if (!this.replaced.has(seen.key)) yield seen;
     for (const seen of this.replaced.values()) if (seen) yield seen;
   }

@@ -9,8 +9,7 @@ import type { Bucket, World } from '../../messaging/ports.ts';
 import type { Subjects } from '../../messaging/subjects.ts';
 import { isCustomPlural } from '../../schemas/custom/custom-kind.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
-import type { Activation } from './activation.ts';
-import type { ActivationHost } from './activation-host.ts';
+import type { ActivationHost, ActiveActor } from './activation-host.ts';
 import { Asking, type Done } from './asking.ts';
 import { backlogLimits } from './backlog.ts';
 import { Catalog } from './catalog.ts';
@@ -38,7 +37,8 @@ import type { Effect } from './step.ts';
 import { CompactedLog } from './store/compacted-log.ts';
 import { Tenure } from './tenure.ts';
 import { readableBy, StoredVersions } from './versions.ts';
-import { type Change, View } from './view.ts';
+import { View } from './view.ts';
+import type { Change } from './view-entry.ts';
 
 export class Host implements ActivationHost, DeadlinesHost {
   readonly world: World;
@@ -185,7 +185,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     return !this.tenure.isFinished(shardOf(id, this.limits.shards));
   }
 
-  rested(activation: Activation): void {
+  rested(activation: ActiveActor): void {
     this.catalog.rested(activation);
   }
 
@@ -320,12 +320,12 @@ export class Host implements ActivationHost, DeadlinesHost {
     if (!now || this.catalog.definition(id.plural)) this.deadlines.set(key, now?.record, revision);
   }
 
-  committed(activation: Activation, record: ActorRecord | undefined, revision: number): void {
+  committed(activation: ActiveActor, record: ActorRecord | undefined, revision: number): void {
     this.deadlines.set(activation.key, record, revision);
   }
 
   perform(
-    activation: Activation,
+    activation: ActiveActor,
     effect: Effect,
     record: ActorRecord,
     revision: number,
@@ -337,7 +337,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.performer.dead(id, mail, error, this.catalog.definition(id.plural)?.kind);
   }
 
-  quarantined(activation: Activation, record: ActorRecord, mail: Mail, error: Error): void {
+  quarantined(activation: ActiveActor, record: ActorRecord, mail: Mail, error: Error): void {
     this.performer.quarantined(activation, record, mail, error);
   }
 

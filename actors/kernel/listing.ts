@@ -13,7 +13,8 @@ import {
   parseSelector,
   type Selector,
 } from '../../schemas/selector.ts';
-import type { Seen, View } from './view.ts';
+import type { View } from './view.ts';
+import type { ViewEntry } from './view-entry.ts';
 
 export interface Criteria {
   /** Empty: all namespaces. */
@@ -50,8 +51,8 @@ export function inNamespace(key: string, namespace: string): boolean {
 }
 
 /** The matching objects in key order. Values are decoded only for selectors. */
-export function selected(source: Pick<View, 'all'>, plural: string, criteria: Criteria): Seen[] {
-  const found: Seen[] = [];
+export function selected(source: Pick<View, 'all'>, plural: string, criteria: Criteria): ViewEntry[] {
+  const found: ViewEntry[] = [];
   const hasSelector = criteria.labels !== undefined || criteria.fields !== undefined;
   for (const seen of source.all(plural)) {
     if (!inNamespace(seen.key, criteria.namespace)) continue;

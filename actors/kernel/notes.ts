@@ -8,17 +8,7 @@ import type { Bucket, Clock, Trace } from '../../messaging/ports.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { Occurrence } from './definition.ts';
-import { remember, SimilarNotes } from './similar-notes.ts';
-
-/** The object an Event is about. */
-export interface Involved {
-  readonly kind: string;
-  readonly apiVersion: string;
-  readonly namespace: string;
-  readonly name: string;
-  readonly uid: string;
-  readonly fieldPath?: string;
-}
+import { type Involved, remember, SimilarNotes } from './similar-notes.ts';
 
 export interface NotesOptions {
   /** Where they are kept. */

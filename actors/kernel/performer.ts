@@ -8,7 +8,7 @@ import type { World } from '../../messaging/ports.ts';
 import type { Subjects } from '../../messaging/subjects.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kind.ts';
-import type { Activation } from './activation.ts';
+import type { ActiveActor } from './activation-host.ts';
 import type { Asking } from './asking.ts';
 import { CHILD_QUARANTINED, EFFECT_FAILED } from './decide.ts';
 import type { EffectScope } from './definition.ts';
@@ -52,7 +52,7 @@ export class Performer {
   }
 
   perform(
-    activation: Activation,
+    activation: ActiveActor,
     effect: Effect,
     record: ActorRecord,
     revision: number,
@@ -78,7 +78,7 @@ export class Performer {
   }
 
   private async run(
-    activation: Activation,
+    activation: ActiveActor,
     effect: Effect,
     uid: string | undefined,
     perform: () => Promise<AnyEventObject | undefined>,
@@ -99,7 +99,7 @@ export class Performer {
     if (event && !this.options.signal.aborted) this.options.deliver(activation.id, event, uid);
   }
 
-  private scope(activation: Activation, record: ActorRecord, fence: number): EffectScope {
+  private scope(activation: ActiveActor, record: ActorRecord, fence: number): EffectScope {
     const { id, key } = activation;
     const sender = { from: key, fence, mayAsk: () => this.options.owns(id) };
     const { object } = record;
@@ -142,7 +142,7 @@ export class Performer {
   }
 
   /** The facts, the Event and the owner hear of a quarantine. */
-  quarantined(activation: Activation, record: ActorRecord, mail: Mail, error: Error): void {
+  quarantined(activation: ActiveActor, record: ActorRecord, mail: Mail, error: Error): void {
     const why = { event: mail.event.type, message: error.message };
     this.tell(activation.key, () => this.facts.announce(activation.id, 'quarantined', record, 0, why));
     const message = `held after repeated failures on ${mail.event.type}: ${error.message}`;

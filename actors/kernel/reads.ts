@@ -3,15 +3,16 @@
 // another leader, reads go on with what this host has seen, and say so: an old answer is always marked, and that one
 // object is not there is never told from memory alone. Once the store says what is newest, a host that is behind it
 // catches up before it answers: else lists would go back in time from one host to the next.
+
 import { HEADER } from '../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import type { Bucket, Entry, Headers, Message } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import type { VerbHost } from './definition.ts';
 import { type BucketReader, EventReader } from './event-reader.ts';
 import { Snapshot } from './history.ts';
-import type { Host } from './host.ts';
 import type { Criteria } from './listing.ts';
 import { Pager, positionOf } from './paging.ts';
 import { decodeRecord, present } from './record.ts';
@@ -34,14 +35,14 @@ const DEPOSED_FIRST_MS = 25;
 const LEAST_PATIENCE_MS = 100;
 
 export class Reads {
-  private readonly host: Host;
+  private readonly host: VerbHost;
   private readonly events: EventReader;
   private readonly pager = new Pager();
   /** Questions to the store that are under way, and since when it has answered none: others need not find out anew. */
   private asked = 0;
   private silentSince: number | undefined;
 
-  constructor(host: Host, events: Bucket) {
+  constructor(host: VerbHost, events: Bucket) {
     this.host = host;
     this.events = new EventReader(events, host.world, host.limits);
   }

@@ -87,3 +87,9 @@ export function stateOf(record: ActorRecord): State {
 export function present(object: KubeObject, revision: number): KubeObject {
   return { ...object, metadata: { ...object.metadata, resourceVersion: String(revision) } };
 }
+
+/** From the version before to this one, and back. Both are pure, and `up(down(record))` means the same as `record`. */
+export interface RecordUpgrade {
+  readonly up: (record: ActorRecord) => ActorRecord;
+  readonly down: (record: ActorRecord) => ActorRecord;
+}

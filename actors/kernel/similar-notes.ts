@@ -1,7 +1,6 @@
 // What keeps Events readable and few, by the rules of client-go: those that differ in their words only are combined
 // once there are many of them, and one object cannot be written about without end. Pure but for what it remembers.
 import type { Occurrence } from './definition.ts';
-import type { Involved } from './notes.ts';
 
 /** So many different texts within so long, and the next ones become one Event. */
 const MOST_TEXTS = 10;
@@ -59,4 +58,14 @@ export function remember<T>(all: Map<string, T>, key: string, value: T, most = R
   all.delete(key);
   all.set(key, value);
   if (all.size > most) all.delete(all.keys().next().value!);
+}
+
+/** The object an Event is about. */
+export interface Involved {
+  readonly kind: string;
+  readonly apiVersion: string;
+  readonly namespace: string;
+  readonly name: string;
+  readonly uid: string;
+  readonly fieldPath?: string;
 }

@@ -1,5 +1,6 @@
 // The `usage` verb of the door: what pods or nodes use now, in Kubernetes' metrics shapes. Asks the nodes that hold
 // such pods, some at a time and within a bound; one that does not answer is named in a warning and left out.
+
 import { answerOf, encode, HEADER } from '../../messaging/envelope.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import type { Headers } from '../../messaging/ports.ts';
@@ -15,7 +16,7 @@ import {
   type PodMetrics,
   usedAmounts,
 } from '../../schemas/usage.ts';
-import type { Host } from './host.ts';
+import type { VerbHost } from './definition.ts';
 import { criteriaOf, selected } from './listing.ts';
 import { notFound } from './verbs.ts';
 
@@ -26,7 +27,7 @@ interface Usage {
 
 /** Of the one pod or node that is named, or of those that a list with these options would show. */
 export async function usageReply(
-  host: Host,
+  host: VerbHost,
   kind: Kind,
   id: ActorId,
   options: Record<string, unknown>,
@@ -45,7 +46,7 @@ export async function usageReply(
 }
 
 /** Of the pods given that run; those of which their node knows nothing yet are left out. */
-async function usageOfPods(host: Host, pods: readonly KubeObject[]): Promise<Usage> {
+async function usageOfPods(host: VerbHost, pods: readonly KubeObject[]): Promise<Usage> {
   const running = pods.filter((pod) => pod.status?.phase === 'Running' && nodeOf(pod) !== undefined);
   const { answers, warnings } = await askNodes(host, new Set(running.map((pod) => nodeOf(pod)!)));
   const items: PodMetrics[] = [];
@@ -69,7 +70,7 @@ async function usageOfPods(host: Host, pods: readonly KubeObject[]): Promise<Usa
   };
 }
 
-async function usageOfNodes(host: Host, nodes: readonly KubeObject[]): Promise<Usage> {
+async function usageOfNodes(host: VerbHost, nodes: readonly KubeObject[]): Promise<Usage> {
   const { answers, warnings } = await askNodes(host, new Set(nodes.map(({ metadata }) => metadata.name)));
   const items: NodeMetrics[] = [];
   for (const node of nodes) {
@@ -102,7 +103,7 @@ interface Asked {
   readonly warnings: readonly string[];
 }
 
-async function askNodes(host: Host, names: ReadonlySet<string>): Promise<Asked> {
+async function askNodes(host: VerbHost, names: ReadonlySet<string>): Promise<Asked> {
   const { limits, world } = host;
   const answers = new Map<string, NodeUse>();
   const warnings: string[] = [];
@@ -122,7 +123,7 @@ async function askNodes(host: Host, names: ReadonlySet<string>): Promise<Asked> 
 }
 
 /** All nodes together have so long: those not asked by then are as good as silent. */
-async function askNode({ world, subjects }: Host, node: string, endsAt: number): Promise<NodeUse> {
+async function askNode({ world, subjects }: VerbHost, node: string, endsAt: number): Promise<NodeUse> {
   const { bus, clock } = world;
   const timeoutMs = endsAt - clock.monotonic();
   if (timeoutMs <= 0) throw new TroupeError('TIMEOUT', 'there was no time left to ask it');

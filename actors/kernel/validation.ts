@@ -5,7 +5,7 @@ import { orThrow } from '../../schemas/or-throw.ts';
 import { mergePatch } from '../../schemas/patch/merge-patch.ts';
 import { validate } from '../../schemas/validate.ts';
 import { LAST_APPLIED } from './merge.ts';
-import type { VerbRequest } from './verbs.ts';
+import type { VerbRequest } from './verb-request.ts';
 
 export function check(
   object: KubeObject,

@@ -7,12 +7,6 @@ import type { ActorDefinition } from './definition.ts';
 import type { Readable } from './hosts.ts';
 import type { ActorRecord } from './record.ts';
 
-/** From the version before to this one, and back. Both are pure, and `up(down(record))` means the same as `record`. */
-export interface RecordUpgrade {
-  readonly up: (record: ActorRecord) => ActorRecord;
-  readonly down: (record: ActorRecord) => ActorRecord;
-}
-
 /** The version in which a kind's machine thinks. */
 export function newestVersion({ upgrades = [] }: ActorDefinition): number {
   return 1 + upgrades.length;

@@ -7,47 +7,7 @@ import type { Bucket, Clock, Entry, Trace } from '../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { Backlog, type PastChange } from './backlog.ts';
 import { backOff, KERNEL_LIMITS } from './limits.ts';
-import { type ActorRecord, decodeRecord } from './record.ts';
-
-/** One key as the view knows it. Values are decoded when somebody looks. */
-export class Seen {
-  readonly key: string;
-  readonly revision: number;
-  readonly createdAt: number;
-  private readonly value: Uint8Array;
-  private decoded: ActorRecord | undefined;
-
-  constructor(entry: Entry) {
-    this.key = entry.key;
-    this.revision = entry.revision;
-    this.createdAt = entry.createdAt;
-    this.value = entry.value;
-  }
-
-  /** Bytes as stored; the object alone is smaller. */
-  get sizeBytes(): number {
-    return this.value.length;
-  }
-
-  get record(): ActorRecord {
-    this.decoded ??= decodeRecord(this.value, this.key);
-    return this.decoded;
-  }
-
-  /** Gives back the memory of the decoded form; the bytes stay. Not for who is told of a change: others are, too. */
-  compact(): void {
-    this.decoded = undefined;
-  }
-}
-
-export interface Change {
-  readonly key: string;
-  readonly revision: number;
-  /** Undefined when the key was deleted. */
-  readonly now: Seen | undefined;
-  /** Undefined when the key was not there. */
-  readonly before: Seen | undefined;
-}
+import { type Change, ViewEntry } from './view-entry.ts';
 
 const FIRST_RETRY_MS = 100;
 const MOST_RETRY_MS = 5_000;
@@ -64,7 +24,7 @@ export interface ViewOptions {
 
 export class View {
   private readonly options: ViewOptions;
-  private readonly kinds = new Map<string, Map<string, Seen>>();
+  private readonly kinds = new Map<string, Map<string, ViewEntry>>();
   private readonly listeners = new Set<(change: Change) => void>();
   private readonly lastListeners = new Set<(change: Change) => void>();
   private readonly waiting: { revision: number; wake: () => void }[] = [];
@@ -110,12 +70,12 @@ export class View {
     return this.whole;
   }
 
-  get(key: string): Seen | undefined {
+  get(key: string): ViewEntry | undefined {
     return this.kinds.get(pluralOf(key))?.get(key);
   }
 
   /** All keys of one kind, in the order of their keys' first appearance. */
-  all(plural: string): Iterable<Seen> {
+  all(plural: string): Iterable<ViewEntry> {
     return this.kinds.get(plural)?.values() ?? [];
   }
 
@@ -124,7 +84,7 @@ export class View {
   }
 
   /** Everything, of all kinds. */
-  *everything(): Iterable<Seen> {
+  *everything(): Iterable<ViewEntry> {
     for (const entries of this.kinds.values()) yield* entries.values();
   }
 
@@ -259,10 +219,10 @@ export class View {
   }
 
   /** Anybody can write into the bucket: what is no record is not there, and the operators hear of it. */
-  private read(entry: Entry): Seen | undefined {
+  private read(entry: Entry): ViewEntry | undefined {
     try {
       idOfKey(entry.key);
-      const seen = new Seen(entry);
+      const seen = new ViewEntry(entry);
       const { object, actor } = seen.record;
       if (isObject(object.metadata) && isObject(actor)) return seen;
     } catch {

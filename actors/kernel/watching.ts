@@ -11,7 +11,8 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { changesSince } from './history.ts';
 import { type Criteria, inNamespace, passes, selected } from './listing.ts';
 import { present } from './record.ts';
-import type { Change, Seen, View } from './view.ts';
+import type { View } from './view.ts';
+import type { Change, ViewEntry } from './view-entry.ts';
 
 /** How often a watcher is asked whether it is still there, and told that its host is. */
 const KEEP_ALIVE_MS = 5_000;
@@ -175,7 +176,7 @@ function eventOf({ now, before, revision }: Change, criteria: Criteria) {
   return undefined;
 }
 
-function shown(seen: Seen): KubeObject {
+function shown(seen: ViewEntry): KubeObject {
   return present(seen.record.object, seen.revision);
 }
 

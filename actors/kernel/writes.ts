@@ -11,7 +11,7 @@ import { inVersion } from '../../schemas/kind.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Done } from './asking.ts';
-import type { Host } from './host.ts';
+import type { VerbHost } from './definition.ts';
 import { respond } from './letters.ts';
 import { named } from './naming.ts';
 import { decodeRecord } from './record.ts';
@@ -34,7 +34,7 @@ interface WriteRequest {
 }
 
 export async function write(
-  host: Host,
+  host: VerbHost,
   { kind: addressed, address, message, options }: WriteRequest,
 ): Promise<void> {
   const definition = host.registry.get(address.plural);
@@ -78,14 +78,14 @@ export async function write(
 }
 
 /** So long that whoever asks hears what became of it, and not only that its time is over. */
-function patienceOf(host: Host, { headers }: Message): number {
+function patienceOf(host: VerbHost, { headers }: Message): number {
   const { askMs, answerMs } = host.limits;
   const waitsMs = numberOf(headers[HEADER.timeout]);
   return waitsMs === undefined ? askMs : Math.max(1, Math.min(waitsMs - answerMs, askMs));
 }
 
 /** Never throws, since what is committed is committed: an answer that cannot be sent is replaced by the reason. */
-function reply(host: Host, message: Message, kind: Kind, { value, headers }: Done): void {
+function reply(host: VerbHost, message: Message, kind: Kind, { value, headers }: Done): void {
   const shown: Record<string, string> = {};
   for (const name of [HEADER.result, HEADER.warning]) if (headers[name]) shown[name] = headers[name];
   respond(
@@ -96,7 +96,7 @@ function reply(host: Host, message: Message, kind: Kind, { value, headers }: Don
 }
 
 /** The view may lag behind a namespace just made, so the store has the last word. */
-async function checkNamespace(host: Host, made: ActorId): Promise<void> {
+async function checkNamespace(host: VerbHost, made: ActorId): Promise<void> {
   const { view, bucket } = host;
   const { plural, namespace, name } = made;
   const id = { plural: 'namespaces', namespace: '', name: namespace };
@@ -110,7 +110,7 @@ async function checkNamespace(host: Host, made: ActorId): Promise<void> {
   throw new TroupeError('FORBIDDEN', `${plural} "${name}" is forbidden: ${why}`);
 }
 
-async function checkHosted({ world, subjects }: Host, { plural, kind }: Kind): Promise<void> {
+async function checkHosted({ world, subjects }: VerbHost, { plural, kind }: Kind): Promise<void> {
   if (await hasHost(world.bus, subjects, plural)) return;
   const fix = 'start the service that passes it to hostKinds()';
   throw new TroupeError(

@@ -12,7 +12,8 @@ import { summarize } from '../kernel/dispatch/view-index.ts';
 import type { Watch } from '../kernel/dispatch/watch.ts';
 import { createObject, outdated, type Write } from '../kernel/dispatch/writes.ts';
 import { stateOf } from '../kernel/record.ts';
-import type { Seen, View } from '../kernel/view.ts';
+import type { View } from '../kernel/view.ts';
+import type { ViewEntry } from '../kernel/view-entry.ts';
 import type { Condition } from '../node/status.ts';
 import { expelling, readinessIn, taintsIn } from '../node/taints.ts';
 import { claimFor } from '../volume/claim/owned.ts';
@@ -43,7 +44,7 @@ export const WATCHES: readonly Watch[] = [
   queue,
 ];
 
-export function needsReconcile({ key, revision, record }: Seen, view: View): boolean {
+export function needsReconcile({ key, revision, record }: ViewEntry, view: View): boolean {
   return eventFor(key, revision, stateOf(record).context, view) !== undefined;
 }
 

@@ -6,7 +6,8 @@ import type { Service } from '../../schemas/service/kind.ts';
 import type { Observe } from '../kernel/dispatch/observation.ts';
 import type { Watch } from '../kernel/dispatch/watch.ts';
 import { createObject, deleteObject, outdated, type Write } from '../kernel/dispatch/writes.ts';
-import type { Seen, View } from '../kernel/view.ts';
+import type { View } from '../kernel/view.ts';
+import type { ViewEntry } from '../kernel/view-entry.ts';
 import { isBalanced } from './balancer/balanced.ts';
 import { BALANCER_WATCHES, observeBalancer } from './balancer/observe.ts';
 import { endpointsFor } from './desired.ts';
@@ -23,7 +24,7 @@ export const WATCHES: readonly Watch[] = [
   leaks,
 ];
 
-export function needsReconcile({ key, record: { object } }: Seen, view: View): boolean {
+export function needsReconcile({ key, record: { object } }: ViewEntry, view: View): boolean {
   return key === FIRST_SERVICE || isBalanced(object.spec) || endpointWrites(key, object, view).length > 0;
 }
 

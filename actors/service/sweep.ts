@@ -6,7 +6,7 @@ import type { Bucket, Timer } from '../../messaging/ports.ts';
 import { readModel } from '../kernel/dispatch/read-model.ts';
 import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
 import { type ActorRecord, decodeRecord } from '../kernel/record.ts';
-import type { Change } from '../kernel/view.ts';
+import type { Change } from '../kernel/view-entry.ts';
 import { CLAIM_PLURALS, type ClaimKind, type ClaimSpec, claimIn, free } from './claim-key.ts';
 import { FIRST_SERVICE } from './first.ts';
 import { heldIn, isIn } from './held.ts';

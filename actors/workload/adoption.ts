@@ -10,7 +10,7 @@ import type { ObserveScope } from '../kernel/dispatch/observation.ts';
 import { summarize } from '../kernel/dispatch/view-index.ts';
 import type { SelectorWatch } from '../kernel/dispatch/watch.ts';
 import { type DependentsOutdated, outdated, patchMetadata } from '../kernel/dispatch/writes.ts';
-import type { Seen } from '../kernel/view.ts';
+import type { ViewEntry } from '../kernel/view-entry.ts';
 
 /** The part of a summary that adoption reads. */
 export interface Adoptable {
@@ -22,9 +22,9 @@ export interface Adoptable {
 export class Adoption {
   /** For the `watches` of the workload. */
   readonly orphans: SelectorWatch;
-  private readonly summary: (entry: Seen) => Adoptable;
+  private readonly summary: (entry: ViewEntry) => Adoptable;
 
-  constructor(kind: Kind, summary: (entry: Seen) => Adoptable) {
+  constructor(kind: Kind, summary: (entry: ViewEntry) => Adoptable) {
     this.summary = summary;
     const filter = summarize((entry) => !controllerOf(entry.record.object) && !summary(entry).isLeaving);
     this.orphans = { kind, selector: selectorIn, filter };
@@ -33,13 +33,13 @@ export class Adoption {
   /** Undefined when `owned` is exactly what the workload should control. Until then it must not count them. */
   observe(
     scope: ObserveScope<ActorContext>,
-    owned: readonly Seen[],
-    mayAdopt: (orphan: Seen) => boolean = () => true,
+    owned: readonly ViewEntry[],
+    mayAdopt: (orphan: ViewEntry) => boolean = () => true,
   ): DependentsOutdated | undefined {
     const selector = selectorIn(scope.context.object);
     const isStray = ({ isLeaving, labels }: Adoptable) => !isLeaving && !matches(selector, labels);
     const reference = controlledBy(scope.context.object);
-    const change = (entry: Seen, isAdopted: boolean) => {
+    const change = (entry: ViewEntry, isAdopted: boolean) => {
       const others = (entry.record.object.metadata.ownerReferences ?? []).filter(
         ({ uid }) => uid !== reference.uid,
       );

@@ -101,7 +101,8 @@ export class ObjectRef<T extends KubeObject<any, any>> {
   #waited(object: T | undefined, synced: boolean, expected: string): string {
     const absent = synced ? `there is no such ${this.#singular}` : 'nothing was heard of the cluster';
     const actual = object ? this.summary(object) : absent;
-    return `${this.#singular} ${this.path}: phase ${object?.status?.phase ?? 'none'}; expected ${expected}; actual: ${actual}`;
+    const phase = object?.status?.phase ?? 'none';
+    return `${this.#singular} ${this.path}: phase ${phase}; expected ${expected}; actual: ${actual}`;
   }
 }
 

@@ -41,8 +41,10 @@ const TYPES = [
   'null_type',
   'google',
 ];
-const RESERVED =
-  /^(true|false|null|in|as|break|const|continue|else|for|function|if|import|let|loop|package|namespace|return|var|void|while)$/;
+const RESERVED = new Set(
+  `true false null in as break const continue else for function if import let loop package
+  namespace return var void while`.split(/\s+/),
+);
 const ESCAPES: Readonly<Record<string, string>> = {
   __: 'underscores',
   '.': 'dot',
@@ -153,7 +155,7 @@ function selected(schema: JsonSchema | undefined, field: string): JsonSchema | u
 
 /** How a rule spells a property that is no CEL identifier. */
 function escaped(name: string): string {
-  return RESERVED.test(name) ? `__${name}__` : name.replace(/__|[./-]/g, (found) => `__${ESCAPES[found]}__`);
+  return RESERVED.has(name) ? `__${name}__` : name.replace(/__|[./-]/g, (found) => `__${ESCAPES[found]}__`);
 }
 
 /** A JSON value with the CEL types that its schema gives it. */

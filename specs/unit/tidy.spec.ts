@@ -57,7 +57,7 @@ const ADAPTERS = [
 const GRPC = ['actors/node/agent/runtime/', 'actors/node/agent/storage/csi/', 'examples/'];
 
 /** Folders whose files may print. */
-const PRINTERS = ['cli/', 'bench/', 'specs/'];
+const PRINTERS = ['examples/kinds/', 'cli/', 'bench/', 'specs/'];
 
 const BANNED: readonly [RegExp, string][] = [
   [/\bDate\.now\b|\bnew Date\(\)/, 'time comes from the Clock'],
@@ -129,7 +129,9 @@ test('a folder imports only what stands before it', () => {
 test('only step.ts and the machines import xstate, only messaging/nats the NATS clients', () => {
   const wrong = product.flatMap(({ path, text }) => {
     const xstate = /^import (?!type).*from 'xstate'/m.test(text);
-    const machine = /machine\.ts$|actors\/kernel\/(step|passive)\.ts$|lab\/sim\/kinds\.ts$/.test(path);
+    const machine = /machine\.ts$|^examples|actors\/kernel\/(step|passive)\.ts$|lab\/sim\/kinds\.ts$/.test(
+      path,
+    );
     const nats = /from '@nats-io\//.test(text) && !path.startsWith('messaging/nats/');
     const grpc = /from '@grpc\//.test(text) && !within(path, GRPC);
     return (xstate && !machine) || nats || grpc ? [path] : [];
@@ -216,4 +218,17 @@ test('no spec is switched off or narrowed', () => {
   const narrowed = /\b(it|test|describe)\.(only|skip|todo)\b|\b(xit|xdescribe|fit)\(/;
   const wrong = sources.filter((source) => narrowed.test(codeOf(source).join('\n'))).map(({ path }) => path);
   expect(wrong.filter((path) => path !== 'specs/unit/tidy.spec.ts')).toEqual([]);
+});
+
+test('the kernel has no import cycle, not even through types', () => {
+  const left = new Map(
+    product
+      .filter(({ path }) => path.startsWith('actors/kernel/'))
+      .map(({ path, imports }) => [path, imports]),
+  );
+  for (let before = 0; before !== left.size; ) {
+    before = left.size;
+    for (const [path, imports] of left) if (!imports.some((target) => left.has(target))) left.delete(path);
+  }
+  expect([...left.keys()]).toEqual([]);
 });

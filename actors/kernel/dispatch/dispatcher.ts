@@ -12,7 +12,8 @@ import type { ActorDefinition } from '../definition.ts';
 import { backOff, type KernelLimits } from '../limits.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { Router } from '../router.ts';
-import type { Change, Seen, View } from '../view.ts';
+import type { View } from '../view.ts';
+import type { Change, ViewEntry } from '../view-entry.ts';
 import { RECONCILE, type Reconciled, type SharedRule } from './observation.ts';
 import { POSTPONE_MS } from './reconciler.ts';
 import { ownerRelation, type Relation, watchRelation } from './relations.ts';
@@ -74,7 +75,7 @@ export class Dispatcher {
     if (entry && !this.queue.has(key) && this.isWanted(entry)) this.queue.add(key, cause);
   }
 
-  private isWanted(entry: Seen): boolean {
+  private isWanted(entry: ViewEntry): boolean {
     const { registry, view } = this.host;
     const definition = registry.get(entry.key.slice(0, entry.key.indexOf('.')));
     if (!definition || !this.host.keeps(idOfKey(entry.key))) return false;
@@ -133,7 +134,7 @@ export class Dispatcher {
   private concerned({ actorsOf, summary, isMapped }: Relation, { now, before }: Change): string[] {
     const { host } = this;
     if (isMapped && summary && now && before && sameJson(summary(now), summary(before))) return [];
-    const ownedHere = (entry: Seen | undefined) =>
+    const ownedHere = (entry: ViewEntry | undefined) =>
       entry ? [...actorsOf(entry, host.view)].filter((key) => host.keeps(idOfKey(key))) : [];
     const [was, is] = [ownedHere(before), ownedHere(now)];
     // Summarised now, while the record is decoded.
@@ -160,7 +161,7 @@ export class Dispatcher {
 }
 
 /** When the filter throws the actor reconciles, so that its supervision sees the fault. */
-function needsReconcile(definition: ActorDefinition, entry: Seen, view: View): boolean {
+function needsReconcile(definition: ActorDefinition, entry: ViewEntry, view: View): boolean {
   try {
     return definition.needsReconcile?.(entry, view) ?? true;
   } catch {

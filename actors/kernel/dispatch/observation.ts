@@ -4,7 +4,8 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Selector } from '../../../schemas/selector.ts';
-import type { Seen, View } from '../view.ts';
+import type { View } from '../view.ts';
+import type { ViewEntry } from '../view-entry.ts';
 import type { KindRef, ReferenceWatch, SelectorWatch, SourceWatch } from './watch.ts';
 
 /** The message by which the dispatcher asks an actor to reconcile. */
@@ -27,9 +28,9 @@ export interface ObserveScope<Context = any> {
   readonly view: View;
   readonly nowMs: number;
   /** The objects of a kind in `owns` that this actor controls. */
-  owned(kind: KindRef): Seen[];
+  owned(kind: KindRef): ViewEntry[];
   /** The existing objects that one of the kind's `watches` selects or names. `selector` overrides its own. */
-  watched(watch: SelectorWatch | ReferenceWatch, selector?: Selector): Seen[];
+  watched(watch: SelectorWatch | ReferenceWatch, selector?: Selector): ViewEntry[];
   /** Reconciles again after `ms` at the latest. It is not stored: a host that takes over reconciles at once. */
   requeueIn(ms: number): void;
 }
@@ -44,5 +45,5 @@ export type Observe<Context = any> = (scope: ObserveScope<Context>) => AnyEventO
 /** A rule for the objects of every kind, such as garbage collection. It goes before the kind's own `observe`. */
 export interface SharedRule extends SourceWatch {
   /** The API verb to apply to the object, if any. */
-  verbFor(entry: Seen, view: View): AnyEventObject | undefined;
+  verbFor(entry: ViewEntry, view: View): AnyEventObject | undefined;
 }

@@ -6,7 +6,8 @@ import type { ActorDefinition } from '../definition.ts';
 import type { Answer, Mail } from '../mailbox.ts';
 import { stateOf } from '../record.ts';
 import type { Effect } from '../step.ts';
-import type { Seen, View } from '../view.ts';
+import type { View } from '../view.ts';
+import type { ViewEntry } from '../view-entry.ts';
 import type { ObserveScope, SharedRule } from './observation.ts';
 import { controlledEntries, keyBeside, selectedEntries } from './relations.ts';
 import { schemaOf } from './watch.ts';
@@ -81,10 +82,10 @@ export class Reconciler {
     this.running.add(running);
   }
 
-  private scope({ record, revision }: Loaded, entry: Seen, nowMs: number, reply: Reply): ObserveScope {
+  private scope({ record, revision }: Loaded, entry: ViewEntry, nowMs: number, reply: Reply): ObserveScope {
     const { view, actor } = this;
     const { object } = record;
-    const counted = (entries: Seen[]) => {
+    const counted = (entries: ViewEntry[]) => {
       reply.read += entries.length;
       return entries;
     };

@@ -5,7 +5,8 @@ import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
 import { matches, type Selector } from '../../../schemas/selector.ts';
-import type { Seen, View } from '../view.ts';
+import type { View } from '../view.ts';
+import type { ViewEntry } from '../view-entry.ts';
 import { summarize, ViewIndex } from './view-index.ts';
 import {
   type KindWatch,
@@ -25,7 +26,7 @@ export interface Relation {
   /** Equal summaries mean equal actors, so the cheaper comparison can come first. */
   readonly isMapped?: boolean;
   /** Keys of the actors that this revision of a watched object concerns. */
-  actorsOf(entry: Seen, view: View): Iterable<string>;
+  actorsOf(entry: ViewEntry, view: View): Iterable<string>;
 }
 
 const controllerIn = summarize(({ record }) => controllerOf(record.object));
@@ -47,7 +48,7 @@ export function watchRelation(own: Kind, watch: Exclude<Watch, SourceWatch>): Re
   const base = { plural: schemaOf(watch.kind).plural, summary: watch.summary };
   if ('selector' in watch) return { ...base, actorsOf: selecting(own, watch) };
   if ('references' in watch) return { ...base, actorsOf: referring(own, watch) };
-  const actorsOf = (entry: Seen, view: View) =>
+  const actorsOf = (entry: ViewEntry, view: View) =>
     [...watch.actors(entry.record.object, { entry, view })].map((name) => keyBeside(own, name, entry.key));
   return { ...base, actorsOf, isMapped: true };
 }
@@ -96,7 +97,7 @@ export function controlledEntries(
   view: View,
   kind: Kind,
   owner: { uid?: string; namespace?: string },
-): Seen[] {
+): ViewEntry[] {
   const index =
     byController.get(kind) ??
     new ViewIndex(kind.plural, (entry) => {
@@ -116,10 +117,10 @@ export function selectedEntries(
   watch: SelectorWatch,
   selector: Selector,
   { kind, object }: { readonly kind: Kind; readonly object: KubeObject },
-): Seen[] {
+): ViewEntry[] {
   const watched = schemaOf(watch.kind);
   const scopeOf = scoping(kind, watch);
-  const termsOf = (entry: Seen) =>
+  const termsOf = (entry: ViewEntry) =>
     watch.filter?.(entry) === false ? [] : labelTerms(scopeOf(entry.key), entry);
   const index = byLabel.get(watch) ?? new ViewIndex(watched.plural, termsOf);
   byLabel.set(watch, index);
@@ -141,7 +142,7 @@ function requiredLabels({ requirements }: Selector): string[] {
     .map(({ key, values }) => `${key}=${values[0]}`);
 }
 
-function labelTerms(scope: string, entry: Seen): string[] {
+function labelTerms(scope: string, entry: ViewEntry): string[] {
   return [`${scope}/`, ...Object.entries(labelsIn(entry)).map(([key, value]) => `${scope}/${key}=${value}`)];
 }
 

@@ -1,10 +1,11 @@
 // Secondary indexes over a view, and cached summaries of its entries. Both are declared once in a module and hold
 // their data per view, from the first use on, so an index that no actor reads costs nothing.
-import type { Seen, View } from '../view.ts';
+import type { View } from '../view.ts';
+import type { ViewEntry } from '../view-entry.ts';
 
 /** Caches `read` for each revision of an object, so that the record is decoded once. */
-export function summarize<T>(read: (entry: Seen) => T): (entry: Seen) => T {
-  const cache = new WeakMap<Seen, T>();
+export function summarize<T>(read: (entry: ViewEntry) => T): (entry: ViewEntry) => T {
+  const cache = new WeakMap<ViewEntry, T>();
   return (entry) => {
     const known = cache.get(entry);
     if (known !== undefined || cache.has(entry)) return known as T;
@@ -14,23 +15,23 @@ export function summarize<T>(read: (entry: Seen) => T): (entry: Seen) => T {
   };
 }
 
-type Terms = Map<string, Map<string, Seen>>;
+type Terms = Map<string, Map<string, ViewEntry>>;
 
-const NONE: ReadonlyMap<string, Seen> = new Map();
+const NONE: ReadonlyMap<string, ViewEntry> = new Map();
 
 /** The objects of one kind, by the terms that `termsOf` gives for each. */
 export class ViewIndex {
-  readonly termsOf: (entry: Seen) => readonly string[];
+  readonly termsOf: (entry: ViewEntry) => readonly string[];
   private readonly plural: string;
   private readonly built = new WeakMap<View, Terms>();
 
-  constructor(plural: string, termsOf: (entry: Seen) => readonly string[]) {
+  constructor(plural: string, termsOf: (entry: ViewEntry) => readonly string[]) {
     this.plural = plural;
     this.termsOf = summarize(termsOf);
   }
 
   /** The entries under a term, by key. */
-  get(view: View, term: string): ReadonlyMap<string, Seen> {
+  get(view: View, term: string): ReadonlyMap<string, ViewEntry> {
     return (this.built.get(view) ?? this.build(view)).get(term) ?? NONE;
   }
 

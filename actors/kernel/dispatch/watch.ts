@@ -5,7 +5,8 @@ import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { Selector } from '../../../schemas/selector.ts';
-import type { Seen, View } from '../view.ts';
+import type { View } from '../view.ts';
+import type { ViewEntry } from '../view-entry.ts';
 
 /** A kind, by its schema or its definition. */
 export type KindRef = Kind | { readonly kind: Kind };
@@ -20,19 +21,19 @@ export type ObjectName = string | Pick<ActorId, 'namespace' | 'name'>;
 export interface KindWatch {
   readonly kind: KindRef;
   /** The part of a watched object that matters, from `summarize`. A change that leaves it equal is skipped. */
-  readonly summary?: (entry: Seen) => unknown;
+  readonly summary?: (entry: ViewEntry) => unknown;
 }
 
 /** Objects in the actor's namespace whose labels match its selector. */
 export interface SelectorWatch<Own = any> extends KindWatch {
-  readonly selector: (object: Own, entry: Seen) => Selector | undefined;
+  readonly selector: (object: Own, entry: ViewEntry) => Selector | undefined;
   /** Leaves out the watched objects for which it is false. */
-  readonly filter?: (entry: Seen) => boolean;
+  readonly filter?: (entry: ViewEntry) => boolean;
 }
 
 /** Objects that the actor names. They need not exist. */
 export interface ReferenceWatch<Own = any> extends KindWatch {
-  readonly references: (object: Own, entry: Seen) => readonly ObjectName[];
+  readonly references: (object: Own, entry: ViewEntry) => readonly ObjectName[];
 }
 
 /**
@@ -40,7 +41,10 @@ export interface ReferenceWatch<Own = any> extends KindWatch {
  * A `summary` must cover the fields that `actors` reads.
  */
 export interface MappedWatch extends KindWatch {
-  readonly actors: (object: any, at: { readonly entry: Seen; readonly view: View }) => Iterable<ObjectName>;
+  readonly actors: (
+    object: any,
+    at: { readonly entry: ViewEntry; readonly view: View },
+  ) => Iterable<ObjectName>;
 }
 
 /** What a read model may use of its host. */

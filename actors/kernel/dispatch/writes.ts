@@ -5,7 +5,7 @@ import { hasCode } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../../../schemas/object.ts';
 import type { EffectScope } from '../definition.ts';
-import type { Seen } from '../view.ts';
+import type { ViewEntry } from '../view-entry.ts';
 
 export const WRITE_OBJECTS = 'writeObjects';
 
@@ -35,13 +35,13 @@ export function createObject({ plural }: Kind, body: KubeObject): Write {
   return { key: keyOf({ plural, namespace, name }), type: 'object.create', body };
 }
 
-export function deleteObject({ key, record }: Seen): Write {
+export function deleteObject({ key, record }: ViewEntry): Write {
   return { key, type: 'object.delete', body: { preconditions: { uid: record.object.metadata.uid } } };
 }
 
 /** Applies at the observed revision only: a merge patch replaces whole lists, and would undo a concurrent change. */
 export function patchMetadata(
-  { key, revision }: Seen,
+  { key, revision }: ViewEntry,
   metadata: { [Field in keyof ObjectMeta]?: ObjectMeta[Field] | null },
 ): Write {
   return { key, type: 'object.patch', body: { metadata }, options: { resourceVersion: String(revision) } };

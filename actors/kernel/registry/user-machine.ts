@@ -69,7 +69,7 @@ function problemsIn(node: AnyStateNode, effects: readonly string[]): string[] {
       `invoke cannot survive a restart; for the work, ${AS_EFFECT}, and return its result as an event`,
     node.type === 'history' && 'history states are not stored; keep the previous state in the context',
     node.entry.some((action) => effects.includes(nameOf(action) ?? '') && readsEvent(action)) &&
-      'an entry effect is repeated after a restart, without its event; assign the values to the context and read them there',
+      'an entry effect repeats after a restart, without its event; assign the values to the context first',
     ...node.after.map(
       ({ delay }) =>
         typeof delay === 'string' &&

@@ -12,7 +12,7 @@ import { keyBeside } from '../dispatch/relations.ts';
 import type { ObjectName, ReferenceWatch, SelectorWatch } from '../dispatch/watch.ts';
 import { createObject, deleteObject, type Write, writeObjects } from '../dispatch/writes.ts';
 import { present } from '../record.ts';
-import type { Seen } from '../view.ts';
+import type { ViewEntry } from '../view-entry.ts';
 
 /** The second argument of an effect. An effect can run more than once, so `uid` is a good idempotency key. */
 export interface UserScope<Own> extends Pick<EffectScope, 'signal' | 'uid' | 'fence' | 'note'> {
@@ -88,15 +88,16 @@ export function observeRelated(
   watches: readonly (SelectorWatch | ReferenceWatch)[],
 ): Observe {
   return (scope) => {
-    const sorted = (entries: Seen[]) =>
+    const sorted = (entries: ViewEntry[]) =>
       [...new Set(entries)].sort((left, right) => (left.key < right.key ? -1 : 1));
     const children = sorted(owns.flatMap((kind) => scope.owned(kind)));
     const watched = sorted(watches.flatMap((watch) => scope.watched(watch)));
     const revisions = [...children, ...watched].map(({ revision }) => revision);
     const newest = revisions.reduce((most, revision) => Math.max(most, revision), 0);
-    const digest = `${newest}/${hashOf(JSON.stringify([scope.value, scope.context.object.metadata.generation, revisions]))}`;
+    const { generation } = scope.context.object.metadata;
+    const digest = `${newest}/${hashOf(JSON.stringify([scope.value, generation, revisions]))}`;
     // Copies, since the view is shared with other actors.
-    const objects = (entries: Seen[]) =>
+    const objects = (entries: ViewEntry[]) =>
       entries.map(({ record, revision }) => structuredClone(present(record.object, revision)));
     return { type: 'related.changed', digest, children: objects(children), watched: objects(watched) };
   };

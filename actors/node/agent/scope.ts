@@ -2,7 +2,7 @@
 import type { Clock, Trace } from '../../../messaging/ports.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { Occurrence } from '../../kernel/definition.ts';
-import type { Involved } from '../../kernel/notes.ts';
+import type { Involved } from '../../kernel/similar-notes.ts';
 import { Stepper } from '../../kernel/step.ts';
 import type { Announce } from './announcing.ts';
 import { containerMachine } from './container/machine.ts';

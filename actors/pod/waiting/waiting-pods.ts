@@ -1,7 +1,7 @@
 // The pods of which a host's view shows that no node takes them, or that they just look for one: all of the cluster's,
 // whoever holds them, in the order in which they may have what comes up. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { Seen } from '../../kernel/view.ts';
+import type { ViewEntry } from '../../kernel/view-entry.ts';
 import type { PodContext } from '../machine.ts';
 import { HELPS } from '../placement/helps.ts';
 import { rankOf } from '../placement/refusals.ts';
@@ -28,7 +28,7 @@ export class Waiting {
   private readonly object: KubeObject;
   private known: Wanted | undefined;
 
-  constructor({ key, revision, record }: Seen, before: Waiting | undefined) {
+  constructor({ key, revision, record }: ViewEntry, before: Waiting | undefined) {
     const { object, actor } = record;
     const { asked = {}, helpedBy } = actor.context as Partial<PodContext>;
     const { priority, preemptionPolicy } = rankOf(object);
@@ -76,7 +76,7 @@ export class WaitingPods {
   }
 
   /** Takes in a change of a pod; returns it when it waits or looks. */
-  take(key: string, now: Seen | undefined): Waiting | undefined {
+  take(key: string, now: ViewEntry | undefined): Waiting | undefined {
     const value = now?.record.actor.value;
     const isEnding = now?.record.object.metadata.deletionTimestamp !== undefined;
     if (!now || isEnding || (value !== 'unschedulable' && value !== 'placing')) {

@@ -8,7 +8,7 @@
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { Timer } from '../../../messaging/ports.ts';
 import type { Notify, SourceHost } from '../../kernel/dispatch/watch.ts';
-import type { Seen } from '../../kernel/view.ts';
+import type { ViewEntry } from '../../kernel/view-entry.ts';
 import { type NodeTable, nodeTableOf } from '../node-table.ts';
 import { Look } from './look.ts';
 import { Stirs } from './stirs.ts';
@@ -72,7 +72,7 @@ export class Waker {
     this.checking?.cancel();
   }
 
-  private take(key: string, now: Seen | undefined): void {
+  private take(key: string, now: ViewEntry | undefined): void {
     const pod = this.waiting.take(key, now);
     if (!pod?.isPlacing && this.woken.delete(key)) this.gather();
     if (!pod || pod.isPlacing) return;

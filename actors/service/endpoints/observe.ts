@@ -16,7 +16,8 @@ import { summarize, ViewIndex } from '../../kernel/dispatch/view-index.ts';
 import type { MappedWatch, ReferenceWatch, SelectorWatch, Watch } from '../../kernel/dispatch/watch.ts';
 import { deleteObject, outdated } from '../../kernel/dispatch/writes.ts';
 import { stateOf } from '../../kernel/record.ts';
-import type { Seen, View } from '../../kernel/view.ts';
+import type { View } from '../../kernel/view.ts';
+import type { ViewEntry } from '../../kernel/view-entry.ts';
 import { backendOf } from '../backend.ts';
 import { ENDPOINTS_MANAGED_BY, MIRRORED_BY, SLICES_BY } from '../desired.ts';
 import { type BackendsObserved, type EndpointsContext, podSelectorOf } from './plan.ts';
@@ -26,7 +27,7 @@ const zoneIn = summarize(({ record }) => record.object.metadata.labels?.['topolo
 const labelsIn = summarize(({ record }) => record.object.metadata.labels ?? {});
 
 /** The Service that a slice names, if it names one. */
-function servedBy(slice: Seen): Pick<ActorId, 'namespace' | 'name'>[] {
+function servedBy(slice: ViewEntry): Pick<ActorId, 'namespace' | 'name'>[] {
   const name = labelsIn(slice)[SERVICE_NAME];
   return name ? [{ namespace: idOfKey(slice.key).namespace, name }] : [];
 }
@@ -39,11 +40,11 @@ const slicesByNode = new ViewIndex(endpointSliceKind.plural, ({ record }) => [
 ]);
 
 /** All slices of a Service, including those of other controllers. */
-export function slicesOf(view: View, { namespace, name }: ActorId): Seen[] {
+export function slicesOf(view: View, { namespace, name }: ActorId): ViewEntry[] {
   return [...slicesByService.get(view, `${namespace}/${name}`).values()];
 }
 
-export function isManaged(slice: Seen): boolean {
+export function isManaged(slice: ViewEntry): boolean {
   return [SLICES_BY, MIRRORED_BY].includes(labelsIn(slice)[MANAGED_BY] ?? '');
 }
 

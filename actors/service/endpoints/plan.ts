@@ -6,7 +6,7 @@ import type { Endpoints } from '../../../schemas/service/endpoints.ts';
 import type { Service } from '../../../schemas/service/kind.ts';
 import { createObject, deleteObject, type Write } from '../../kernel/dispatch/writes.ts';
 import { generatedName } from '../../kernel/naming.ts';
-import type { Seen } from '../../kernel/view.ts';
+import type { ViewEntry } from '../../kernel/view-entry.ts';
 import type { Backend } from '../backend.ts';
 import {
   endpointsFor,
@@ -29,7 +29,7 @@ export interface BackendsObserved {
   readonly type: 'backends.observed';
   readonly service: Service;
   readonly backends: readonly Backend[];
-  readonly slices: readonly Seen[];
+  readonly slices: readonly ViewEntry[];
   readonly zoneOf: (node: string) => string | undefined;
   /** Of the view. It seeds the names of new slices. */
   readonly revision: number;
@@ -67,7 +67,7 @@ function sliceWrites(
   by: string,
   groups: readonly Group[],
 ): Write[] {
-  const sliceIn = ({ record }: Seen) => record.object as EndpointSlice;
+  const sliceIn = ({ record }: ViewEntry) => record.object as EndpointSlice;
   const plan = planSlices(groups, slices.map(sliceIn));
   const updates = slices.flatMap((entry): Write[] => {
     const slice = sliceIn(entry);

@@ -5,8 +5,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { compareQuantities } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { defaultOf, type StorageClass } from '../../../schemas/volume/storage-class.ts';
-import type { Admit } from '../../kernel/admission.ts';
-import type { Claim } from '../../kernel/claims.ts';
+import type { Admit, Claim } from '../../kernel/admission.ts';
 import { readKept } from '../../kernel/kept.ts';
 
 /** Kubernetes' DefaultStorageClass. */

@@ -11,7 +11,8 @@ import { snapshotKind, type VolumeSnapshot } from '../../../schemas/volume/snaps
 import { storageClassKind } from '../../../schemas/volume/storage-class.ts';
 import { readModel } from '../../kernel/dispatch/read-model.ts';
 import type { Notify, SourceHost } from '../../kernel/dispatch/watch.ts';
-import type { Seen, View } from '../../kernel/view.ts';
+import type { View } from '../../kernel/view.ts';
+import type { ViewEntry } from '../../kernel/view-entry.ts';
 import { nodeSummary, podSummary, reconcileBy, tableWatch } from '../reconcile.ts';
 import { NO_CLASS, type StorageTable, storageTableOf } from '../table.ts';
 import { claimKey, claimsOf } from '../uses.ts';
@@ -86,7 +87,7 @@ function claimsFor({ metadata, spec }: PersistentVolume, table: StorageTable) {
 
 export const claimReconciliation = {
   ...reconcileBy((key, _table, view) => matching.of(view).offerOrNext(key)),
-  needsReconcile: ({ key }: Seen, view: View) => matching.of(view).next(key) !== undefined,
+  needsReconcile: ({ key }: ViewEntry, view: View) => matching.of(view).next(key) !== undefined,
   watches: [
     matching,
     tableWatch(volumeKind, claimsFor),

@@ -4,7 +4,7 @@ import { jobKind } from '../../../schemas/workload/job.ts';
 import { INSTANTIATE } from '../../../schemas/workload/notes.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
-import type { Seen } from '../../kernel/view.ts';
+import type { ViewEntry } from '../../kernel/view-entry.ts';
 import type { CronSeen, RunSeen } from './events.ts';
 import type { CronContext } from './plan.ts';
 
@@ -21,7 +21,7 @@ export function observeJobs({ context, owned, view }: ObserveScope<CronContext>)
   };
 }
 
-function knownJob({ record }: Seen): RunSeen {
+function knownJob({ record }: ViewEntry): RunSeen {
   const { metadata, status } = record.object as Job;
   const { name, uid = '', creationTimestamp = '', deletionTimestamp, annotations } = metadata;
   const end = status?.conditions?.find(({ type }) => type === 'Complete' || type === 'Failed');

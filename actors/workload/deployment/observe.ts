@@ -5,7 +5,7 @@ import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
 import { stateOf } from '../../kernel/record.ts';
-import type { Seen } from '../../kernel/view.ts';
+import type { ViewEntry } from '../../kernel/view-entry.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
 import type { SetContext } from '../set/plan.ts';
 import type { DeploymentSeen, SetSeen } from './events.ts';
@@ -58,7 +58,7 @@ function setsSeen(
   return { type: 'deployment.seen', uid, generation, revision: view.revision, sets };
 }
 
-function knownSet({ record }: Seen): KnownSet {
+function knownSet({ record }: ViewEntry): KnownSet {
   const { metadata, spec } = record.object as ReplicaSet;
   const { name, uid = '', labels = {}, annotations = {}, creationTimestamp = '' } = metadata;
   const { tally, making, order, failure } = stateOf(record).context as SetContext;

@@ -5,7 +5,7 @@ import { JOB_TRACKING } from '../../../schemas/workload/notes.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import { stateOf } from '../../kernel/record.ts';
-import type { Seen } from '../../kernel/view.ts';
+import type { ViewEntry } from '../../kernel/view-entry.ts';
 import type { JobSeen, PodSeen } from './events.ts';
 import { type Failure, failureOf, judged } from './failure-policy.ts';
 import type { JobContext } from './plan.ts';
@@ -31,7 +31,7 @@ export function observePods({ context: { object, pods }, owned, view }: ObserveS
   return { type: 'job.seen', uid, generation, revision: view.revision, pods: told };
 }
 
-function knownPod({ record }: Seen): KnownPod {
+function knownPod({ record }: ViewEntry): KnownPod {
   const pod = record.object as Pod;
   const { name, uid = '', finalizers = [], deletionTimestamp } = pod.metadata;
   const { phase, conditions = [], containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};

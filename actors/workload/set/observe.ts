@@ -8,7 +8,7 @@ import { controlledEntries } from '../../kernel/dispatch/relations.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
 import { backOff } from '../../kernel/limits.ts';
-import type { Seen } from '../../kernel/view.ts';
+import type { ViewEntry } from '../../kernel/view-entry.ts';
 import { Adoption } from '../adoption.ts';
 import type { SetCounted } from './events.ts';
 import { FIRST_RETRY_MS, MOST_RETRY_MS, type SetContext } from './plan.ts';
@@ -78,7 +78,7 @@ function heldUpMs(pods: readonly KnownPod[], wanted: number, now: number): numbe
   return Math.max(0, Math.max(...failed.map(({ createdAt }) => createdAt)) + waitMs - now);
 }
 
-function knownPod({ record }: Seen): KnownPod {
+function knownPod({ record }: ViewEntry): KnownPod {
   const { metadata, spec, status } = record.object as Pod;
   const { name, uid = '', labels = {}, annotations = {}, creationTimestamp = '' } = metadata;
   const { phase = 'Pending', conditions = [], containerStatuses = [] } = status ?? {};

@@ -1,5 +1,6 @@
 // The decisions of a DaemonSet or StatefulSet: it creates and deletes the pods that its plan calls for.
 import { enqueueActions, setup } from 'xstate';
+import type { RecordUpgrade } from '../../kernel/record.ts';
 import {
   effect,
   kernelEffects,
@@ -7,7 +8,6 @@ import {
   transitionsBetween,
 } from '../../kernel/registry/machine-types.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
-import type { RecordUpgrade } from '../../kernel/versions.ts';
 import { REPEAT_MS } from '../batches.ts';
 import { addedTo, failedCreate } from '../pods.ts';
 import { rolloutComplete } from '../rollout.ts';

@@ -6,7 +6,7 @@ import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { Owns } from '../../kernel/dispatch/watch.ts';
 import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
-import type { Seen } from '../../kernel/view.ts';
+import type { ViewEntry } from '../../kernel/view-entry.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
 import type { PodSeen, PodsSeen } from './events.ts';
 import { observeHistory } from './history.ts';
@@ -37,7 +37,7 @@ export function podsOrHistory(
   return isNews(context, seen, after) ? seen : observeHistory(scope);
 }
 
-function knownPod({ record }: Seen): KnownPod {
+function knownPod({ record }: ViewEntry): KnownPod {
   const { metadata, spec, status } = record.object as Pod;
   const { name, uid = '', labels = {}, creationTimestamp = '', deletionTimestamp } = metadata;
   const { phase = 'Pending', conditions = [] } = status ?? {};

@@ -1,5 +1,5 @@
 // Lists are one snapshot and cost linear time; lists and watches honour resource versions.
-import { Seen } from '../../../actors/kernel/view.ts';
+import { ViewEntry } from '../../../actors/kernel/view-entry.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { apiWorld, configMap, secret } from '../../support/api-world.ts';
@@ -29,7 +29,7 @@ test('later pages show the snapshot of the first, also from another host', async
 test('a paged list with a selector reads each object twice, however many pages it has', async () => {
   const { client, until, ask } = await apiWorld();
   await until(client.apply(Array.from({ length: 100 }, (_, index) => configMap(`c${index}`))));
-  const reads = jest.spyOn(Seen.prototype, 'record', 'get');
+  const reads = jest.spyOn(ViewEntry.prototype, 'record', 'get');
   let token: string | undefined;
   do
     token = (await ask('list', 'configmaps', { labelSelector: '!a', limit: 5, continue: token })).metadata
