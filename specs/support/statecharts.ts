@@ -8,16 +8,27 @@ function edgesOf(node: AnyStateNode, from: string): string[] {
   const labels = new Map<string, Set<string>>();
   for (const transition of [...node.transitions.values(), node.always ?? []].flat()) {
     const delay = 'delay' in transition ? transition.delay : undefined;
-    const label = delay === undefined ? transition.eventType : `after ${typeof delay === 'number' ? `${delay / 1000} s` : delay}`;
+    const label =
+      delay === undefined
+        ? transition.eventType
+        : `after ${typeof delay === 'number' ? `${delay / 1000} s` : delay}`;
     for (const { key } of transition.target ?? []) labels.set(key, (labels.get(key) ?? new Set()).add(label));
   }
-  return [...labels].map(([to, all]) => [`${from} --> ${to}`, [...all].filter(Boolean).join(', ')].filter(Boolean).join(': '));
+  return [...labels].map(([to, all]) =>
+    [`${from} --> ${to}`, [...all].filter(Boolean).join(', ')].filter(Boolean).join(': '),
+  );
 }
 
 function diagram({ root, config }: AnyStateMachine): string {
   const fromAny = edgesOf(root, 'any');
-  const states = Object.values(root.states).flatMap((node) => (node.type === 'final' ? `${node.key} --> [*]` : edgesOf(node, node.key)));
-  const lines = [`[*] --> ${config.initial}`, ...states, ...(fromAny.length > 0 ? ['state "any state" as any', ...fromAny] : [])];
+  const states = Object.values(root.states).flatMap((node) =>
+    node.type === 'final' ? `${node.key} --> [*]` : edgesOf(node, node.key),
+  );
+  const lines = [
+    `[*] --> ${config.initial}`,
+    ...states,
+    ...(fromAny.length > 0 ? ['state "any state" as any', ...fromAny] : []),
+  ];
   return ['```mermaid', 'stateDiagram-v2', ...lines.map((line) => `  ${line}`), '```'].join('\n');
 }
 

@@ -1,8 +1,10 @@
 // Checks the generated reference against the code. `UPDATE_REFERENCE=1 npx jest specs/unit/reference` regenerates it.
+
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { cliReference } from '../support/cli-reference.ts';
 import { apiReference, type Pages } from '../support/reference.ts';
+import { statecharts } from '../support/statecharts.ts';
 import { Rig } from './cli/rig.ts';
 
 const FOLDER = resolve(import.meta.dirname, '../../docs/reference');
@@ -27,7 +29,7 @@ test('the generated reference matches the code', async () => {
   const rig = await Rig.start();
   const help = async (command: string): Promise<string> => (await rig.run(`${command} --help`.trim())).out;
   const cli = await cliReference(help).finally(() => rig.stop());
-  const pages = { ...apiReference(), ...cli };
+  const pages = { ...apiReference(), ...cli, 'statecharts.md': statecharts() };
   if (process.env.UPDATE_REFERENCE === '1') write(pages);
   expect(generatedFiles().sort()).toEqual(Object.keys(pages).sort());
   for (const [path, text] of Object.entries(pages)) expect(read(path)).toBe(NOTICE + text);
