@@ -75,7 +75,7 @@ export const PLANTED_IN_NODES: readonly Planted[] = [
     name: 'routes are kept from what was known first: nodes that come later are not reached',
     noticed: ['everything settles'],
     withinSeeds: 5,
-    swarm: { ...CALM, ...REAL, nodes: 3 },
+    swarm: { ...CALM, ...REAL, nodes: 3, latencyMs: 40 },
     plant: () =>
       replaced(
         Peers,
