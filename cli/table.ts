@@ -55,17 +55,17 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'scale',
-    about: 'Set a new size for a deployment or replica set',
+    about: 'Set the replica count of a deployment, replica set or stateful set',
     load: () => import('./commands/scale.ts'),
   },
   {
     name: 'rollout',
-    about: 'Manage the rollout of a deployment: status, history, undo, restart, pause, resume',
+    about: 'Manage the rollout of a workload: status, history, undo, restart, pause, resume',
     load: () => import('./commands/rollout.ts'),
   },
   {
     name: 'patch',
-    about: 'Update fields of a resource by a merge patch',
+    about: 'Update fields of a resource with a JSON merge patch',
     load: () => import('./commands/patch.ts'),
   },
   {
@@ -125,17 +125,17 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'port-forward',
-    about: 'Forward one or more local ports to a pod, or to one of a service',
+    about: 'Forward one or more local ports to a pod',
     load: () => import('./commands/port-forward.ts'),
   },
   {
     name: 'why',
-    about: 'Show what every node says to a pod, and why it is where it is',
+    about: 'Explain the scheduling decision for a pod',
     load: () => import('./commands/why.ts'),
   },
   {
     name: 'top',
-    about: 'Show what pods and nodes use of processors and memory',
+    about: 'Show CPU and memory usage of pods or nodes',
     load: () => import('./commands/top.ts'),
   },
   {
@@ -145,7 +145,7 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'facts',
-    about: 'Follow a live account of everything that becomes true in the cluster',
+    about: 'Stream the state changes that actors publish',
     load: () => import('./commands/facts.ts'),
   },
   {
@@ -155,7 +155,7 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'kubeconfig',
-    about: 'Print the kubeconfig by which kubectl works with the cluster',
+    about: 'Print a kubeconfig for the cluster',
     load: () => import('./commands/kubeconfig.ts'),
   },
   {
@@ -165,7 +165,7 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'demo',
-    about: 'Run one pod on a cluster of its own, show its page, and take everything down',
+    about: 'Run an nginx pod on a temporary cluster',
     load: () => import('./commands/demo.ts'),
   },
   {
@@ -175,37 +175,37 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'doctor',
-    about: 'Tell what is missing or unsafe on this machine and its NATS, with the cure',
+    about: 'Check this machine and its NATS servers, and suggest fixes',
     load: () => import('./commands/doctor.ts'),
   },
   {
     name: 'lab',
-    about: 'Build machines on this one, with a cluster on them, to be cut off, killed and paused',
+    about: 'Run a multi-machine cluster on this computer and inject faults',
     load: () => import('./commands/lab.ts'),
   },
   {
     name: 'nats',
-    about: 'Make what three machines need to run the nats-servers of a cluster',
+    about: 'Generate configuration and certificates for three NATS servers',
     load: () => import('./commands/nats.ts'),
   },
   {
     name: 'token',
-    about: 'Create, list and delete tokens by which machines join the cluster',
+    about: 'Create, list and delete join tokens',
     load: () => import('./commands/token.ts'),
   },
   {
     name: 'credential',
-    about: 'List what machines that joined may speak with, and take it back',
+    about: 'List and revoke the credentials of joined machines',
     load: () => import('./commands/credential.ts'),
   },
   {
     name: 'host',
-    about: 'Run one process that holds actors, in the foreground; or join a cluster as a host',
+    about: 'Run a control plane host in the foreground, or join a cluster as a host',
     load: () => import('./commands/host.ts'),
   },
   {
     name: 'node',
-    about: 'Run the containers of this machine, in the foreground; or join a cluster as a node',
+    about: 'Run a node agent in the foreground, or join a cluster as a node',
     load: () => import('./commands/node.ts'),
   },
 ];

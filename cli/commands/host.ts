@@ -33,7 +33,7 @@ export const command: CommandDefinition<HostFlags> = {
         ),
         'host',
       )
-        .option('--name <name>', 'unique among the hosts of the cluster (default: the name of this machine)')
+        .option('--name <name>', 'host name, unique in the cluster (default: <hostname>-host)')
         .addOption(on.createOption('--directory <path>').hideHelp()),
     ),
   run: async (session, [action], flags) => {

@@ -33,9 +33,9 @@ export const command: CommandDefinition<NodeFlags> = {
     declareRemembered(
       declareJoin(declareProxy(declareNodeLimits(on)), 'node')
         .option('--directory <path>', DIRECTORY_HELP)
-        .option('--name <name>', `name of the node (default: ${hostname()})`)
-        .option('--cri-socket <path>', 'use the container runtime that listens there, with its own network')
-        .option('--drain', 'end the containers, too, when it is asked to end'),
+        .option('--name <name>', 'node name (default: the hostname)')
+        .option('--cri-socket <path>', 'use an existing CRI runtime and its pod network')
+        .option('--drain', 'also stop the containers when the agent is stopped'),
     ),
   run: async (session, [action], flags) => {
     const { io, clock, globals, version } = session;

@@ -60,14 +60,17 @@ function declare(on: Command): void {
   for (const declareGroup of FLAG_GROUPS) declareGroup(on);
   on.option('-d, --detach', 'leave the cluster running in the background')
     .option('--directory <path>', DIRECTORY_HELP)
-    .option('--node <name>', 'name of the node (default: the name of this machine)')
-    .option('--cri-socket <path>', 'use the container runtime that listens there, with its own network')
-    .option('--registry-mirror <name=url>', 'pull what the registry has from here', several)
+    .option('--node <name>', 'node name (default: the hostname)')
+    .option('--cri-socket <path>', 'use an existing CRI runtime and its pod network')
+    .option('--registry-mirror <name=url>', "pull a registry's images from this mirror", several)
     .option('--runtime <name>', 'containerd (default), or simulated: no real containers, no root')
-    .option('--listen <address[:port]>', 'let other machines join: nats-server listens here, over TLS')
-    .option('--nats-keys <path>', 'begin on the servers of "troupe nats create", with the keys it made')
-    .option('--sync-always', 'each write on disk before it is acknowledged (nats-server 2.10)')
-    .option('--wait <duration>', 'give up when it is not ready after so long', '60s')
+    .option(
+      '--listen <address[:port]>',
+      'expose NATS on this address over TLS, so that other machines can join',
+    )
+    .option('--nats-keys <path>', 'use the servers and keys from "troupe nats create"')
+    .option('--sync-always', 'sync every write to disk before acknowledging it (nats-server 2.10+)')
+    .option('--wait <duration>', 'maximum time to wait for readiness', '60s')
     .addOption(on.createOption('--supervise').hideHelp());
   declareRemembered(on);
 }

@@ -20,14 +20,17 @@ export interface JoinFlags extends TokenFlags, SettingFlags {
 }
 
 export function declareJoin(on: Command, role: JoinRole): Command {
-  on.argument('[action]', `join: make this machine a ${role} of a cluster that began elsewhere`)
-    .option('--token-file <path>', 'the file that holds the token to join by, or - for standard input')
-    .option('--token <text>', 'the token, or -; others on this machine can read command lines (TROUPE_TOKEN)')
-    .option('--wait <duration>', 'join: give up when it is not ready after so long', '60s');
+  on.argument('[action]', `join: add this machine to an existing cluster as a ${role}`)
+    .option('--token-file <path>', 'file with the join token, or - for standard input')
+    .option(
+      '--token <text>',
+      'join token (TROUPE_TOKEN), or - for standard input; arguments are visible to other users',
+    )
+    .option('--wait <duration>', 'join: maximum time to wait for readiness', '60s');
   if (role === 'host') return on;
   return on
     .option('--runtime <name>', 'join: containerd (default), or simulated: no real containers, no root')
-    .option('--registry-mirror <name=url>', 'join: pull what the registry has from here', several);
+    .option('--registry-mirror <name=url>', "join: pull a registry's images from this mirror", several);
 }
 
 export async function joinFrom(
