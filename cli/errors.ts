@@ -1,16 +1,9 @@
 // How errors are told to the user: in kubectl's words, on stderr, with exit code 1.
+
+import { UsageError } from '../daemon/usage-error.ts';
 import { ERRORS, hasCode, TroupeError } from '../schemas/errors.ts';
 
-/** The command line itself is wrong; `usage` adds where to read on. */
-export class UsageError extends Error {
-  override readonly name = 'UsageError';
-  readonly command: string | undefined;
-
-  constructor(message: string, command?: string) {
-    super(message);
-    this.command = command;
-  }
-}
+export { UsageError };
 
 /** Something has been told to the user already; only the exit code is left to set. */
 export class Told extends Error {

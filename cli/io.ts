@@ -1,15 +1,7 @@
 // What a command may touch of the world outside the cluster: its streams, its environment, files by name, the
 // time zone. main.ts hands in the real one; specs hand in one of their own, so that every command runs
 // in-process.
-
-/** A stream to print to. Writing never throws, also when nobody reads any more. */
-export interface Output {
-  write(text: string | Uint8Array): void;
-  /** Resolves when what was written has been taken, so that a slow reader slows the writer. */
-  drained(): Promise<void>;
-  /** True on a terminal. */
-  readonly isTty: boolean;
-}
+import type { Output } from '../daemon/reporting.ts';
 
 export interface TerminalSize {
   readonly columns: number;

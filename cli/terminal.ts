@@ -1,6 +1,8 @@
 // Joins a command in a container to this terminal, or to what is piped in and out, until it ends.
+
+import type { Output } from '../daemon/reporting.ts';
 import type { RemoteProcess } from '../messaging/client/index.ts';
-import type { Io, Output } from './io.ts';
+import type { Io } from './io.ts';
 
 export interface JoinOptions {
   readonly stdin: boolean;

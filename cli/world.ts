@@ -2,6 +2,7 @@
 // only file of the commands that touches the process.
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import type { Output } from '../daemon/reporting.ts';
 import { clientOf } from '../messaging/client/index.ts';
 import { connectNats } from '../messaging/nats/index.ts';
 import type { Clock } from '../messaging/ports.ts';
@@ -10,7 +11,7 @@ import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { MAX_MANIFEST_BYTES } from '../schemas/manifest.ts';
 import type { Context } from './context.ts';
 import { UsageError, withoutSecrets } from './errors.ts';
-import type { Io, Output, SourceText } from './io.ts';
+import type { Io, SourceText } from './io.ts';
 import type { CliWorld, Connection, ConnectOptions } from './session.ts';
 import { processInput } from './stdin.ts';
 

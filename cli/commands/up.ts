@@ -4,6 +4,7 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
+import { sayWarnings } from '../../daemon/reporting.ts';
 import { type CommandDefinition, several } from '../command.ts';
 import { type Context, DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../context.ts';
 import { UsageError } from '../errors.ts';
@@ -22,12 +23,13 @@ import { declareRemembered, inheritedLine, mergeFlags, type SavedFlags } from '.
 import { declareReplicas } from '../up/replicas.ts';
 import { declareRetention } from '../up/retention-flags.ts';
 import { isAlive, roleProcesses } from '../up/roles.ts';
-import { commandName, contextWords, nextLines, nodeLine, sayWarnings } from '../up/say.ts';
+import { commandName, contextWords, nextLines, nodeLine } from '../up/say.ts';
 import { declareServices } from '../up/service-flags.ts';
 import { checkRuntime, type SettingFlags, settingsOf } from '../up/settings.ts';
 import { careful } from '../up/signals.ts';
 import { bringUp, type Up } from '../up/start.ts';
-import { declareStore, type StoreFlags } from '../up/store-flags.ts';
+import { declareStore } from '../up/store-flags.ts';
+import type { StoreFlags } from '../up/store-settings.ts';
 import { runSupervisor } from '../up/supervisor.ts';
 import { stopCluster } from '../up/take-down.ts';
 

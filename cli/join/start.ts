@@ -4,11 +4,11 @@
 
 import { existsSync } from 'node:fs';
 import { checkNamesAreFree, removeStateFiles } from '../../daemon/state-files.ts';
+import { UsageError } from '../../daemon/usage-error.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { loadContext } from '../context.ts';
-import { UsageError } from '../errors.ts';
 import { spawnRole } from '../up/parts.ts';
 import { makePlace, namesOf, type Place, placeOf, readPlan, type Settings, writePlan } from '../up/place.ts';
 import { lastWords } from '../up/ready.ts';

@@ -1,10 +1,10 @@
 // The keys of a cluster whose nats-servers have machines of their own, as `troupe nats create` leaves them. They are
 // taken to where those of a private nats-server lie; from then on the two are the same to whoever runs here.
 import { join, resolve } from 'node:path';
+import { UsageError } from '../../daemon/usage-error.ts';
 import { keepKeys, readSeeds, serverPaths, writePrivate } from '../../messaging/server/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { loadContext, saveContext } from '../context.ts';
-import { UsageError } from '../errors.ts';
 import type { Place, Plan } from './place.ts';
 
 export interface GivenKeys {

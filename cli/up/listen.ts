@@ -1,7 +1,7 @@
 // Reads `--listen` and its like: the address at which other machines reach a server here. Not a wildcard, since they
 // are told this very address and the server's certificate is for it.
 import { isIP } from 'node:net';
-import { UsageError } from '../errors.ts';
+import { UsageError } from '../../daemon/usage-error.ts';
 import type { Plan } from './place.ts';
 
 const HOST = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/;

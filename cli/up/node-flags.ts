@@ -1,17 +1,18 @@
 // The address and the bounds of a node that can be set where it is started, named as kubelet names them.
+
 import type { Command } from 'commander';
 import {
   IMAGE_THRESHOLDS,
   type ImageThresholds,
   thresholdProblem,
 } from '../../actors/node/agent/images/thresholds.ts';
-import type { AgentLimits } from '../../actors/node/agent/limits.ts';
 import { type Threshold, thresholdsOf } from '../../actors/node/agent/pressure/thresholds.ts';
 import { nodeIpProblem } from '../../actors/node/agent/real-machine.ts';
 import { bothReserved, type Reserved, reservedOf } from '../../actors/node/agent/reserved.ts';
 import { parseQuantity } from '../../schemas/quantity.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
+import type { NodeLimits } from './place.ts';
 
 export interface NodeLimitFlags {
   readonly nodeIp?: string;
@@ -25,10 +26,6 @@ export interface NodeLimitFlags {
   readonly kubeReserved?: string;
   readonly systemReserved?: string;
 }
-
-export type NodeLimits = Partial<
-  Pick<AgentLimits, 'logFileBytes' | 'logFiles' | 'podProcesses' | 'pressureTransitionMs'>
->;
 
 export function declareNodeLimits(on: Command): Command {
   return on

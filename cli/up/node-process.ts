@@ -29,7 +29,7 @@ import { keepCredential } from '../join/renewal.ts';
 import { connectFrom } from './connect.ts';
 import { nothingSaid, sayReady } from './here.ts';
 import { untilAborted, within } from './host-process.ts';
-import type { NodeLimits } from './node-flags.ts';
+import type { NodeLimits } from './place.ts';
 import { makePlace, namesOf, type Place, type Plan, readPlan } from './place.ts';
 
 const STOP_MS = 5_000;

@@ -15,6 +15,7 @@ import {
 import { join, resolve } from 'node:path';
 import type { Retention } from '../../actors/kernel/store/retention.ts';
 import type { ImageThresholds } from '../../actors/node/agent/images/thresholds.ts';
+import type { AgentLimits } from '../../actors/node/agent/limits.ts';
 import { bridgeName } from '../../actors/node/agent/network/cni.ts';
 import type { ProxyChoice } from '../../actors/node/agent/network/packet-rules.ts';
 import type { Threshold } from '../../actors/node/agent/pressure/thresholds.ts';
@@ -23,7 +24,6 @@ import type { LivenessLimits } from '../../actors/node/liveness.ts';
 import type { ServiceRanges } from '../../actors/service/settled.ts';
 import { stateFiles } from '../../daemon/state-files.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import type { NodeLimits } from './node-flags.ts';
 
 /** containerd's longest socket below the directory, with the byte that ends it, within the kernel's 108. */
 const LONGEST_DIRECTORY = 108 - '/node/containerd/containerd.sock.ttrpc'.length - 1;
@@ -180,3 +180,7 @@ export function readPlan(place: Place): Plan | undefined {
   }
   throw new TroupeError('SETUP', `${place.plan} cannot be read; it was not written by troupe up`);
 }
+
+export type NodeLimits = Partial<
+  Pick<AgentLimits, 'logFileBytes' | 'logFiles' | 'podProcesses' | 'pressureTransitionMs'>
+>;

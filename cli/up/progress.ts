@@ -1,20 +1,14 @@
 // Tells the user what takes time: a step that lasts longer than a second says so, with the seconds that have
 // passed, and goes on saying it; a step that is quicker is one line when it is done. Writes to standard error
 // only.
+
+import type { Output, Step } from '../../daemon/reporting.ts';
 import type { Clock, Timer } from '../../messaging/ports.ts';
-import type { Output } from '../io.ts';
 
 const FIRST_MS = 1_000;
 /** Where lines cannot be overwritten, they come less often. */
 const EACH_MS = { terminal: 1_000, file: 5_000 };
 const CLEAR = '\r\u001b[K';
-
-export interface Step {
-  /** Changes what is shown as being waited for. */
-  note(text: string): void;
-  /** Ends the step with a line; without text nothing is said. */
-  done(text?: string): void;
-}
 
 export class Progress {
   readonly #out: Output;

@@ -2,6 +2,7 @@
 // what is being waited for. Gives up in bounded time, or at once when the supervisor is gone, with the last
 // words of the logs.
 import { readFileSync } from 'node:fs';
+import type { Progress } from '../../daemon/reporting.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
@@ -11,7 +12,6 @@ import { loadContext } from '../context.ts';
 import { type ConnectedWorld, connectFrom } from './connect.ts';
 import { isReadyHere } from './here.ts';
 import type { Place, Plan } from './place.ts';
-import type { Progress } from './progress.ts';
 
 /** A first start builds nothing and pulls nothing: what takes longer is broken. */
 export const READY_WITHIN_MS = 60_000;

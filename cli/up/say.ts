@@ -2,7 +2,6 @@
 import { basename, relative } from 'node:path';
 import type { Node } from '../../schemas/node.ts';
 import type { Place } from './place.ts';
-import type { Progress } from './progress.ts';
 import type { Up } from './start.ts';
 
 /** How the user calls this program, for lines to copy. */
@@ -23,10 +22,6 @@ export function nodeLine(node: Node): string {
   const runtime = nodeInfo?.containerRuntimeVersion ?? 'unknown runtime';
   const cidr = (node.spec as { podCIDR?: string } | undefined)?.podCIDR ?? 'no addresses';
   return `node ${node.metadata.name}: ${runtime}, ${capacity.cpu} cpus, ${capacity.memory} memory, pods ${cidr}`;
-}
-
-export function sayWarnings(progress: Progress, warnings: readonly string[]): void {
-  for (const warning of warnings) progress.say(`WARNING: ${warning}`);
 }
 
 export function nextLines(

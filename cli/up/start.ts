@@ -1,7 +1,10 @@
 // Brings a cluster up on this machine: writes the plan, leaves the rest to a supervisor in the background, and
 // waits until the node takes pods. A start that fails is rolled back.
 import { hostname } from 'node:os';
+import type { Progress } from '../../daemon/reporting.ts';
+import { sayWarnings } from '../../daemon/reporting.ts';
 import { checkNamesAreFree } from '../../daemon/state-files.ts';
+import { UsageError } from '../../daemon/usage-error.ts';
 import { durabilityLine } from '../../messaging/nats/index.ts';
 import type { Clock, Durability } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
@@ -9,7 +12,6 @@ import { silentTrace } from '../../messaging/system/index.ts';
 import type { Node } from '../../schemas/node.ts';
 import { type Context, loadContext, saveContext } from '../context.ts';
 import { preflight } from '../doctor/preflight.ts';
-import { UsageError } from '../errors.ts';
 import { notServedYet, untilServed } from '../gateway/served.ts';
 import { connectFrom } from './connect.ts';
 import { type GivenKeys, takeKeys } from './keys.ts';
@@ -25,12 +27,10 @@ import {
   usesExternalServer,
   writePlan,
 } from './place.ts';
-import type { Progress } from './progress.ts';
 import { untilReady } from './ready.ts';
 import { isAlive, roleProcesses, SUPERVISE } from './roles.ts';
 import { prepareRollback } from './rollback.ts';
-import { sayWarnings } from './say.ts';
-import { applyStoreFlags, type StoreFlags } from './store-flags.ts';
+import { applyStoreFlags, type StoreFlags } from './store-settings.ts';
 
 export interface UpOptions {
   readonly directory: string;

@@ -3,11 +3,11 @@
 // moment: the next supervisor takes over what still runs.
 import { join } from 'node:path';
 import { keepLogsBounded } from '../../daemon/log-rotation.ts';
+import type { Output } from '../../daemon/reporting.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { prepareTrust, serverPaths } from '../../messaging/server/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { saveContext } from '../context.ts';
-import type { Output } from '../io.ts';
 import { membersOf, type Part, RolePart, ServerPart } from './parts.ts';
 import { type Place, type Plan, placeOf, readPlan } from './place.ts';
 import { roleProcesses } from './roles.ts';

@@ -3,11 +3,11 @@
 import { rm } from 'node:fs/promises';
 import { relative } from 'node:path';
 import { persistentVolumes, realNodePaths, removeRealNode } from '../../actors/node/agent/real-removal.ts';
+import type { Progress } from '../../daemon/reporting.ts';
 import { removeStateFiles } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { removeContext } from '../context.ts';
 import { type Plan, placeOf, readPlan, usesExternalServer } from './place.ts';
-import type { Progress } from './progress.ts';
 import { endProcesses, roleProcesses, serverProcesses } from './roles.ts';
 
 const SUPERVISOR_MS = 3_000;

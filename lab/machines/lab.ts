@@ -2,7 +2,7 @@
 // Everything is kept in files and in names on the box, nothing in a process: whoever knows the directory
 // can go on with it.
 import { existsSync, readFileSync } from 'node:fs';
-import type { Progress } from '../../cli/up/progress.ts';
+import type { Progress } from '../../daemon/reporting.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type Cut, withCuts } from './cuts.ts';
