@@ -1,14 +1,13 @@
 // The public exports of the library.
 export { type RunningHost, type StartHostOptions, startHost } from './actors/host.ts';
+export { defineKind } from './actors/kernel/registry/define-kind.ts';
 export {
   type ActorDefinition,
   type ActorLimits,
   defineActor,
   type EffectScope,
   type PerformEffect,
-} from './actors/kernel/definition.ts';
-export type { RecordUpgrade } from './actors/kernel/record.ts';
-export { defineKind } from './actors/kernel/registry/define-kind.ts';
+} from './actors/kernel/registry/definition.ts';
 export {
   effect,
   eventOf,
@@ -22,6 +21,7 @@ export {
 export { renameStates } from './actors/kernel/registry/rename-states.ts';
 export type { ObjectOf, UserKindOptions, UserWatch } from './actors/kernel/registry/user-kind.ts';
 export type { UserScope } from './actors/kernel/registry/user-scope.ts';
+export type { RecordUpgrade } from './actors/kernel/store/record.ts';
 export type { Retention } from './actors/kernel/store/retention.ts';
 export { type Agent, type AgentOptions, startAgent } from './actors/node/agent/agent.ts';
 export { Cluster, type ClusterOptions, type NatsTarget, startCluster } from './lab/cluster.ts';

@@ -1,10 +1,10 @@
 // A whole cluster inside one process: hosts, nodes and a client, on a bus in memory or on NATS. For programs that embed
 // Troupe and for tests; each host and node has a connection of its own, so that nothing works only locally.
 import { type RunningHost, startHost } from '../actors/host.ts';
-import type { ActorDefinition } from '../actors/kernel/definition.ts';
 import { KERNEL_LIMITS, type KernelLimits } from '../actors/kernel/limits.ts';
+import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
 import type { Retention } from '../actors/kernel/store/retention.ts';
-import type { View } from '../actors/kernel/view.ts';
+import type { View } from '../actors/kernel/store/view.ts';
 import type { ServiceRanges } from '../actors/service/settled.ts';
 import { Client } from '../messaging/client/index.ts';
 import { keyOf } from '../messaging/identity.ts';

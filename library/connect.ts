@@ -1,6 +1,6 @@
 // Connects a program to a running cluster: as a client, or as a service that hosts its own kinds.
 import { startKindHosts } from '../actors/cluster/custom/kind-hosts.ts';
-import type { ActorDefinition } from '../actors/kernel/definition.ts';
+import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
 import { chooseContext } from '../cli/context.ts';
 import { Client } from '../messaging/client/index.ts';
 import { connectNats } from '../messaging/nats/index.ts';

@@ -3,7 +3,7 @@
 // one's turn comes when the view shows the former's taint. So two hosts are no faster than one, and a view that lags
 // makes them slower. Time is measured where news arrives, never by comparing clocks.
 import type { SourceHost } from '../kernel/dispatch/watch.ts';
-import type { Change } from '../kernel/view-entry.ts';
+import type { Change } from '../kernel/store/view-entry.ts';
 import type { NodeContext } from '../node/machine.ts';
 import type { Condition } from '../node/status.ts';
 import { readinessIn } from '../node/taints.ts';

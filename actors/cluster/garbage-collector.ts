@@ -9,13 +9,13 @@ import { idOfKey, keyOf } from '../../messaging/identity.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import type { ObjectMeta, OwnerReference } from '../../schemas/object.ts';
 import { JOB_TRACKING, withoutTracking } from '../../schemas/workload/notes.ts';
+import { PROPAGATION } from '../kernel/api/verbs.ts';
 import type { SharedRule } from '../kernel/dispatch/observation.ts';
 import { readModel } from '../kernel/dispatch/read-model.ts';
 import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
 import { patchMetadata } from '../kernel/dispatch/writes.ts';
-import { decodeRecord } from '../kernel/record.ts';
-import { PROPAGATION } from '../kernel/verbs.ts';
-import type { ViewEntry } from '../kernel/view-entry.ts';
+import { decodeRecord } from '../kernel/store/record.ts';
+import type { ViewEntry } from '../kernel/store/view-entry.ts';
 
 type Policy = keyof typeof PROPAGATION;
 

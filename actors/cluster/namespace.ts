@@ -7,9 +7,9 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { namespaceKind } from '../../schemas/namespace.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
-import type { ActorDefinition, PerformEffect } from '../kernel/definition.ts';
 import { createObject, outdated } from '../kernel/dispatch/writes.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
+import type { ActorDefinition, PerformEffect } from '../kernel/registry/definition.ts';
 import { namespaceMachine } from './namespace-machine.ts';
 
 /** Namespaces that every cluster has. */

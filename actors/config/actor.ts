@@ -2,7 +2,7 @@
 // here but by asking the API for the object.
 import { configMapKind } from '../../schemas/config-map.ts';
 import { secretKind } from '../../schemas/secret.ts';
-import { passiveActor } from '../kernel/passive.ts';
+import { passiveActor } from '../kernel/registry/passive.ts';
 
 export const ConfigMap = passiveActor(configMapKind);
 export const Secret = passiveActor(secretKind);

@@ -1,8 +1,8 @@
 // The actor of a PodDisruptionBudget: its machine, events and status tied together for the kernel.
 
 import { disruptionBudgetKind } from '../../schemas/disruption-budget.ts';
-import { stateOf } from '../kernel/record.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
+import { stateOf } from '../kernel/store/record.ts';
 import { type BudgetContext, budgetStatus, verdictOn } from './budget.ts';
 import { observePods, WATCHES } from './budgets.ts';
 import { type BudgetClaim, BudgetEvent, type ClaimAnswer } from './events.ts';

@@ -4,7 +4,7 @@ import type { BudgetSpec } from '../../schemas/disruption-budget.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { shareOf } from '../../schemas/share.ts';
 import { timestamp } from '../../schemas/time.ts';
-import type { State } from '../kernel/step.ts';
+import type { State } from '../kernel/activation/step.ts';
 import type { BudgetClaim, ClaimAnswer, Counted } from './events.ts';
 
 interface Disrupted {

@@ -14,7 +14,7 @@ import { statefulSetKind } from '../../schemas/workload/stateful-set.ts';
 import type { ObserveScope } from '../kernel/dispatch/observation.ts';
 import { summarize, ViewIndex } from '../kernel/dispatch/view-index.ts';
 import type { SelectorWatch, Watch } from '../kernel/dispatch/watch.ts';
-import type { View } from '../kernel/view.ts';
+import type { View } from '../kernel/store/view.ts';
 import { type BudgetContext, type Controller, expectedOf } from './budget.ts';
 import type { Counted } from './events.ts';
 

@@ -6,9 +6,9 @@ import { checkedOptions, deleteOptionsOf, type Options } from '../../messaging/v
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { matches } from '../../schemas/selector.ts';
-import type { OwnVerb, VerbHost } from '../kernel/definition.ts';
-import { decodeRecord, stateOf } from '../kernel/record.ts';
-import { notFound } from '../kernel/verbs.ts';
+import { notFound } from '../kernel/api/verbs.ts';
+import type { OwnVerb, VerbHost } from '../kernel/registry/definition.ts';
+import { decodeRecord, stateOf } from '../kernel/store/record.ts';
 import { type BudgetContext, verdictOn } from './budget.ts';
 import { isPodReady, selectorIn } from './budgets.ts';
 import type { ClaimAnswer } from './events.ts';

@@ -1,12 +1,12 @@
 // The options of a host.
 import type { World } from '../../messaging/ports.ts';
-import type { ActorDefinition } from './definition.ts';
+import type { ClusterNetworks } from './api/node-desk.ts';
+import type { NodeRulesOf } from './api/node-rules.ts';
 import type { SharedRule } from './dispatch/observation.ts';
 import type { KernelLimits } from './limits.ts';
-import type { ClusterNetworks } from './node-desk.ts';
-import type { NodeRulesOf } from './node-rules.ts';
+import type { ActorDefinition } from './registry/definition.ts';
 import type { Registry } from './registry/registry.ts';
-import type { View } from './view.ts';
+import type { View } from './store/view.ts';
 
 export interface HostOptions {
   /** Passed on to nodes. */

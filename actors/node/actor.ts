@@ -2,9 +2,9 @@
 
 import { keyOf } from '../../messaging/identity.ts';
 import { nodeKind } from '../../schemas/node.ts';
-import type { ActorDefinition } from '../kernel/definition.ts';
 import { readModel } from '../kernel/dispatch/read-model.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
+import type { ActorDefinition } from '../kernel/registry/definition.ts';
 import { nodeEffects } from './effects.ts';
 import { type NodeClaim, type NodeClaimAnswer, NodeEvent } from './events.ts';
 import { type Held, isHolder } from './holder.ts';

@@ -7,8 +7,8 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { networkOf, overlaps, rangesOf } from '../../schemas/ipv4-range.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
-import type { EffectScope, Occurrence, PerformEffect } from '../kernel/definition.ts';
-import { type Kept, keptRecord, readKept, writeKept } from '../kernel/kept.ts';
+import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
+import { type Kept, keptRecord, readKept, writeKept } from '../kernel/store/kept.ts';
 
 /** The default pod network, and the size of a node's share. */
 export const POD_NETWORK = '10.244.0.0/16';

@@ -1,7 +1,7 @@
 // Who holds a node's name: one machine at a time, counted by an epoch that only grows. A machine whose epoch is lower
 // than the newest is not listened to, and does not obey orders for a higher one. Another machine gets the name once the
 // former is not heard any more; while it is heard the other is refused. Pure.
-import type { Occurrence } from '../kernel/definition.ts';
+import type { Occurrence } from '../kernel/registry/definition.ts';
 
 /** A machine, and its boot: one that has booted anew runs nothing of what ran before. */
 export interface Holder {

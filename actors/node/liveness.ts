@@ -6,9 +6,9 @@ import { idOfKey } from '../../messaging/identity.ts';
 import type { Subscription, Timer } from '../../messaging/ports.ts';
 import { Brake } from '../cluster/brake.ts';
 import { BRAKE, type BrakeLimits } from '../cluster/zones.ts';
+import type { State } from '../kernel/activation/step.ts';
 import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
-import { stateOf } from '../kernel/record.ts';
-import type { State } from '../kernel/step.ts';
+import { stateOf } from '../kernel/store/record.ts';
 import { isContested } from './holder.ts';
 import type { NodeContext } from './machine.ts';
 

@@ -3,7 +3,7 @@
 
 import { assign, setup } from 'xstate';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { Occurrence } from '../kernel/definition.ts';
+import type { Occurrence } from '../kernel/registry/definition.ts';
 import { effect, eventOf } from '../kernel/registry/machine-types.ts';
 import type { NodeEvent } from './events.ts';
 import {

@@ -1,6 +1,6 @@
 // What users see of a node: what its agent said of the machine, and whether its heartbeat is heard. Pure.
 import { timestamp } from '../../schemas/time.ts';
-import type { State } from '../kernel/step.ts';
+import type { State } from '../kernel/activation/step.ts';
 import type { NodeContext } from './machine.ts';
 
 export interface Condition {

@@ -1,5 +1,5 @@
 // Waits a moment for the volumes of a pod that has just got its node: some are found or made only then, or cannot be.
-import type { EffectScope } from '../kernel/definition.ts';
+import type { EffectScope } from '../kernel/registry/definition.ts';
 import { storageTableOf } from '../volume/table.ts';
 import { claimKey, claimsOf } from '../volume/uses.ts';
 

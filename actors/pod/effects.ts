@@ -3,8 +3,8 @@
 import { idOfKey } from '../../messaging/identity.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { matches } from '../../schemas/selector.ts';
-import type { EffectScope, Occurrence, PerformEffect } from '../kernel/definition.ts';
-import type { View } from '../kernel/view.ts';
+import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
+import type { View } from '../kernel/store/view.ts';
 import type { Accepted, OfferAnswer } from '../node/protocol.ts';
 import { type Standing, standingOf } from './bound-first.ts';
 import { PREEMPTED } from './disruption.ts';

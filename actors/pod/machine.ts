@@ -5,8 +5,8 @@
 import { and, assign, cancel, enqueueActions, raise, setup } from 'xstate';
 import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../../schemas/same-json.ts';
+import { withEnd } from '../kernel/api/verbs.ts';
 import { effect, eventOf, kernelEffect, kernelEffects } from '../kernel/registry/machine-types.ts';
-import { withEnd } from '../kernel/verbs.ts';
 import { boundTo, leftBehind, refusedBy, replaceMs, unplacedAfter } from './binding.ts';
 import { BY_GARBAGE_COLLECTION, disruptionOf, type NodeSeen, ORPHAN_MS, PREEMPTED } from './disruption.ts';
 import type { Decision, PodEvent } from './events.ts';

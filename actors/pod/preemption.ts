@@ -3,7 +3,7 @@
 // leave for nothing.
 import type { BudgetStatus } from '../../schemas/disruption-budget.ts';
 import type { LabelSelector } from '../../schemas/references.ts';
-import type { View } from '../kernel/view.ts';
+import type { View } from '../kernel/store/view.ts';
 import type { NodeTable } from './node-table.ts';
 import { compiled, podSet } from './placement/pod-set.ts';
 import type { Rank, Refusal } from './placement/refusals.ts';

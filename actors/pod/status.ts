@@ -1,7 +1,7 @@
 // What users see of a pod: the node's report, joined with what only the Pod actor knows (its placement). Also
 // what of a report is news. Pure.
 import { timestamp } from '../../schemas/time.ts';
-import type { State } from '../kernel/step.ts';
+import type { State } from '../kernel/activation/step.ts';
 import type { PodContext } from './machine.ts';
 
 export interface Condition {

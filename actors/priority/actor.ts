@@ -3,8 +3,8 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { PRIORITY_API_VERSION, priorityClassKind, SYSTEM_CLASSES } from '../../schemas/priority-class.ts';
 import { validateUpdate } from '../../schemas/validate.ts';
-import { defineActor } from '../kernel/definition.ts';
-import { passiveMachine } from '../kernel/passive.ts';
+import { defineActor } from '../kernel/registry/definition.ts';
+import { passiveMachine } from '../kernel/registry/passive.ts';
 
 export const PriorityClass = defineActor({
   kind: priorityClassKind,

@@ -3,7 +3,7 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PriorityClass } from '../../schemas/priority-class.ts';
-import type { Admit, Others } from '../kernel/admission.ts';
+import type { Admit, Others } from '../kernel/registry/admission.ts';
 
 const PLURAL = 'priorityclasses';
 const POLICIES: ReadonlySet<unknown> = new Set(['PreemptLowerPriority', 'Never']);

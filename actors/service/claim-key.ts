@@ -2,8 +2,8 @@
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { hasCode } from '../../schemas/errors.ts';
-import { keptRecord, readKept, writeKept } from '../kernel/kept.ts';
-import type { ActorRecord } from '../kernel/record.ts';
+import { keptRecord, readKept, writeKept } from '../kernel/store/kept.ts';
+import type { ActorRecord } from '../kernel/store/record.ts';
 
 export const CLAIM_PLURALS = {
   address: 'serviceaddresses',

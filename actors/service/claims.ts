@@ -13,7 +13,7 @@ import {
 import { type Service, serviceKind } from '../../schemas/service/kind.ts';
 import type { ServicePort, ServiceSpec } from '../../schemas/service/spec.ts';
 import { invalid } from '../../schemas/validate.ts';
-import type { Claim, Claiming } from '../kernel/admission.ts';
+import type { Claim, Claiming } from '../kernel/registry/admission.ts';
 import {
   type ClaimKind,
   claimIn,

@@ -1,7 +1,7 @@
 // The effects of a Service: it allocates and releases addresses and ports. Each is safe to repeat.
 import { bucketsOf } from '../../messaging/subjects.ts';
-import type { EffectScope } from '../kernel/definition.ts';
 import type { EffectsOf } from '../kernel/registry/define-kind.ts';
+import type { EffectScope } from '../kernel/registry/definition.ts';
 import { type Holder, letGo, take } from './claim-key.ts';
 import type { serviceMachine } from './machine.ts';
 import { freeLeaked } from './sweep.ts';

@@ -1,7 +1,7 @@
 // What a Service holds for itself alone, as its spec and its load balancer say. Pure.
 import { hasAddress, hasHealthPort, hasNodePorts } from '../../schemas/service/defaults.ts';
 import type { ServiceSpec } from '../../schemas/service/spec.ts';
-import type { ActorRecord } from '../kernel/record.ts';
+import type { ActorRecord } from '../kernel/store/record.ts';
 import type { Balanced } from './balancer/balanced.ts';
 import type { ClaimKind } from './claim-key.ts';
 

@@ -3,8 +3,8 @@
 // refuse what the other gave. Pure.
 import { TroupeError } from '../../schemas/errors.ts';
 import { networkOf, overlaps } from '../../schemas/ipv4-range.ts';
-import type { Settled } from '../kernel/cluster-record.ts';
-import type { ClusterNetworks } from '../kernel/node-desk.ts';
+import type { ClusterNetworks } from '../kernel/api/node-desk.ts';
+import type { Settled } from '../kernel/store/cluster-record.ts';
 import { NODE_PREFIX, POD_NETWORK } from '../node/effects.ts';
 import { addressPool, portPool } from './ranges.ts';
 

@@ -5,8 +5,8 @@ import { bucketsOf } from '../../messaging/subjects.ts';
 import { fromBase64 } from '../../schemas/base64.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import type { EffectScope } from '../kernel/definition.ts';
-import { readKept } from '../kernel/kept.ts';
+import type { EffectScope } from '../kernel/registry/definition.ts';
+import { readKept } from '../kernel/store/kept.ts';
 
 export interface SecretReference {
   readonly name?: string;

@@ -1,7 +1,7 @@
 // The finalizers that keep a claim while a pod uses it, a volume while it is bound, and snapshots while there is
 // something of them on the storage. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
-import { withEnd } from '../kernel/verbs.ts';
+import { withEnd } from '../kernel/api/verbs.ts';
 
 export const CLAIM_PROTECTION = 'kubernetes.io/pvc-protection';
 export const VOLUME_PROTECTION = 'kubernetes.io/pv-protection';

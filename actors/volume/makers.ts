@@ -4,7 +4,7 @@ import type * as t from 'io-ts';
 import { answerOf, encode, HEADER } from '../../messaging/envelope.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import type { EffectScope } from '../kernel/definition.ts';
+import type { EffectScope } from '../kernel/registry/definition.ts';
 
 const SERVICES = 'nats.troupe.dev/';
 

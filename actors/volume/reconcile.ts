@@ -2,10 +2,10 @@
 import type { AnyEventObject } from 'xstate';
 import { keyOf } from '../../messaging/identity.ts';
 import type { Kind } from '../../schemas/kind.ts';
-import type { ActorDefinition } from '../kernel/definition.ts';
 import { summarize } from '../kernel/dispatch/view-index.ts';
 import type { MappedWatch, ObjectName } from '../kernel/dispatch/watch.ts';
-import type { View } from '../kernel/view.ts';
+import type { ActorDefinition } from '../kernel/registry/definition.ts';
+import type { View } from '../kernel/store/view.ts';
 import { nodeOf, type StorageTable, storageTableOf } from './table.ts';
 import { claimsOf } from './uses.ts';
 

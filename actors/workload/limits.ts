@@ -3,7 +3,7 @@
 import { Findings } from '../../schemas/findings.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import { invalid } from '../../schemas/validate.ts';
-import type { CheckLimits } from '../kernel/definition.ts';
+import type { CheckLimits } from '../kernel/registry/definition.ts';
 
 /** `path` names the field that sets the number of pods. */
 export function limitReplicas(kind: Kind, path = 'spec.replicas'): CheckLimits {

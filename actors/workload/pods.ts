@@ -4,7 +4,7 @@ import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { controlledBy } from '../../schemas/owner.ts';
 import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
-import type { EffectScope, Occurrence, PerformEffect } from '../kernel/definition.ts';
+import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
 import { inBatches } from './batches.ts';
 import { isNamespaceEnding } from './namespace.ts';
 

@@ -8,9 +8,9 @@ import { REPLICAS, type ScalePaths } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { formatSelector, selectorOf } from '../../schemas/selector.ts';
-import type { OwnVerb } from '../kernel/definition.ts';
-import { decodeRecord, present } from '../kernel/record.ts';
-import { notFound } from '../kernel/verbs.ts';
+import { notFound } from '../kernel/api/verbs.ts';
+import type { OwnVerb } from '../kernel/registry/definition.ts';
+import { decodeRecord, present } from '../kernel/store/record.ts';
 
 interface Asked {
   readonly kind?: string;

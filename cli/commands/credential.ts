@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { memberOf } from '../../actors/cluster/joining/member.ts';
 import { revokedIn } from '../../actors/cluster/joining/revocation.ts';
 import type { RevokedAt } from '../../actors/cluster/joining/trust-desk.ts';
-import { listKept } from '../../actors/kernel/kept.ts';
+import { listKept } from '../../actors/kernel/store/kept.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { humanDuration } from '../../schemas/columns/age.ts';

@@ -1,7 +1,7 @@
 // The checks that depend on how a node is configured: runtime, routes and firewall. `doctor` prints them, and `up`
 // and `node join` run them before they start anything.
 import { join } from 'node:path';
-import type { ClusterNetworks } from '../../actors/kernel/node-desk.ts';
+import type { ClusterNetworks } from '../../actors/kernel/api/node-desk.ts';
 import { parseShape, SHAPE_FILE } from '../../actors/node/agent/joined-world.ts';
 import { realNodePaths } from '../../actors/node/agent/real-removal.ts';
 import { NODE_FILE } from '../../actors/node/agent/remembered-node.ts';

@@ -1,6 +1,7 @@
 // Checks that the object store's history is bounded and that old Secret values can be erased.
-import { readKept } from '../../actors/kernel/kept.ts';
+
 import { readMark } from '../../actors/kernel/store/compaction-mark.ts';
+import { readKept } from '../../actors/kernel/store/kept.ts';
 import {
   clusterId,
   DEFAULT_RETENTION,

@@ -1,5 +1,5 @@
 // Finds routes of the machine, such as those of a VPN, that overlap the pod or Service network.
-import type { ClusterNetworks } from '../../actors/kernel/node-desk.ts';
+import type { ClusterNetworks } from '../../actors/kernel/api/node-desk.ts';
 import { type KernelRoute, routeText } from '../../actors/node/agent/network/foreign-routes.ts';
 import { routeMetric } from '../../actors/node/agent/network/real-routes.ts';
 import { isDefaultRoute } from '../../actors/node/agent/real-machine.ts';

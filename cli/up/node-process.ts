@@ -1,8 +1,8 @@
 // `troupe node`: one process that runs the containers of a machine, in the foreground, until it is asked to
 // end. What to run them with it reads from the plan that `up` left; what it has to say goes to standard error.
 
+import { Notes } from '../../actors/kernel/events/notes.ts';
 import { KERNEL_LIMITS } from '../../actors/kernel/limits.ts';
-import { Notes } from '../../actors/kernel/notes.ts';
 import { startAgent } from '../../actors/node/agent/agent.ts';
 import { eventsAtDoor } from '../../actors/node/agent/events-at-door.ts';
 import { openFiles } from '../../actors/node/agent/files/real.ts';

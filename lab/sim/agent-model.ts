@@ -3,7 +3,7 @@
 // about the kernel and the pods. What survives the agent — containers, fences, counters — is in the Machine.
 
 import { KERNEL_LIMITS } from '../../actors/kernel/limits.ts';
-import { Router } from '../../actors/kernel/router.ts';
+import { Router } from '../../actors/kernel/sharding/router.ts';
 import type { Offer, ReportAnswer, Run, Stop } from '../../actors/node/protocol.ts';
 import { requestsOf } from '../../actors/pod/requests.ts';
 import { decode, encode, respondError } from '../../messaging/envelope.ts';

@@ -1,7 +1,7 @@
 // What must hold in every simulation, whatever was lost, late or killed. Some of it is checked at every
 // commit, some when an order is obeyed or a write is acknowledged, the rest when all has healed. A check
 // never throws into the code it watches: it ends the simulation.
-import { type ActorRecord, decodeRecord } from '../../actors/kernel/record.ts';
+import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
 import type { ContainerStatus } from '../../actors/node/agent/runtime/port.ts';
 import { NEVER } from '../../messaging/buckets.ts';
 import type { Entry } from '../../messaging/ports.ts';

@@ -1,6 +1,10 @@
 // Two kinds of actors made for being watched, as the kernel wants them defined. What their effects do is reported to
 // whoever watches.
-import { type ActorDefinition, defineActor, type EffectScope } from '../../actors/kernel/definition.ts';
+import {
+  type ActorDefinition,
+  defineActor,
+  type EffectScope,
+} from '../../actors/kernel/registry/definition.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import { objectOf } from '../../schemas/object.ts';

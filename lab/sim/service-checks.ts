@@ -2,7 +2,7 @@
 // packets go to those that the slices name, and so do its names. Asks the nodes themselves. And what must hold of each
 // Service as it is stored: its addresses and ports are its own.
 import { decode, encode } from 'dns-packet';
-import type { ActorRecord } from '../../actors/kernel/record.ts';
+import type { ActorRecord } from '../../actors/kernel/store/record.ts';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
 import { routesOf } from '../../actors/node/agent/proxy/compile.ts';
 import type { PortRoute, PortRoutes, Target } from '../../actors/node/agent/proxy/port.ts';

@@ -1,7 +1,7 @@
 // One host of a simulated cluster through its lives: started, paused, crashed, started again under the same name. One
 // that ends by itself is started again, as whoever supervises the process would.
 import { type RunningHost, startHost } from '../../actors/host.ts';
-import type { ActorDefinition } from '../../actors/kernel/definition.ts';
+import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
 import type { SimProcess } from './process.ts';
 
 export interface SimHostOptions {

@@ -1,6 +1,6 @@
 // What must hold of volumes: each is one claim's, those of one pod are in one pod, for a claim there is one volume, and
 // what is to be kept is never removed. Looks at what is stored and at what machines make, remove and run.
-import type { ActorRecord } from '../../actors/kernel/record.ts';
+import type { ActorRecord } from '../../actors/kernel/store/record.ts';
 import type { VolumeContext } from '../../actors/volume/persistent/machine.ts';
 import { claimKey, claimsOf } from '../../actors/volume/uses.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -2,7 +2,7 @@
 // request at a time, and keeps account of what it was told. It asks again with the same id until it is answered or
 // gives up; what it gave up on may or may not have happened.
 import { KERNEL_LIMITS } from '../../actors/kernel/limits.ts';
-import { Router } from '../../actors/kernel/router.ts';
+import { Router } from '../../actors/kernel/sharding/router.ts';
 import { answerOf, decode, encode, HEADER } from '../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import type { Random } from '../../messaging/ports.ts';

@@ -1,7 +1,11 @@
 // A kind of actor for kernel specs: it counts what it is told, can be told to throw, arms a deadline, and asks for
 // an effect whose performance the spec watches.
 import { assign, setup } from 'xstate';
-import { type ActorDefinition, defineActor, type EffectScope } from '../../actors/kernel/definition.ts';
+import {
+  type ActorDefinition,
+  defineActor,
+  type EffectScope,
+} from '../../actors/kernel/registry/definition.ts';
 import { namespaceKind } from '../../schemas/namespace.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 

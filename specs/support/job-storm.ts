@@ -1,7 +1,7 @@
 // One seed of a Job under faults: hosts and agents die and stand still, messages and writes are lost, late or double,
 // pods are deleted, and the Job is made wider and narrower, held up and let go on. At no commit are there more pods than
 // it may have, or more successes than there were; in the end each has counted once.
-import { type ActorRecord, decodeRecord } from '../../actors/kernel/record.ts';
+import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
 import { CLUSTER, SimCluster } from '../../lab/sim/cluster.ts';
 import { IMAGE } from '../../lab/sim/shapes.ts';
 import type { Swarm } from '../../lab/sim/swarm.ts';

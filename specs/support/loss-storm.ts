@@ -1,6 +1,6 @@
 // One seed of nodes that vanish and come back, hosts that are cut off, messages that are lost, users who evict; and what
 // must hold at every commit of it. The agents are reduced to their words; hosts, kernel and actors are whole.
-import { type ActorRecord, decodeRecord } from '../../actors/kernel/record.ts';
+import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { Entry } from '../../messaging/ports.ts';
 import type { KubeObject } from '../../schemas/object.ts';

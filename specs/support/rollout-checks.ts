@@ -1,6 +1,6 @@
 // What must hold of the pods of a Deployment at every revision: never more than it may have, never fewer ready than it
 // has to keep. The spec says which bounds hold from now on.
-import { type ActorRecord, decodeRecord } from '../../actors/kernel/record.ts';
+import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
 import type { Entry } from '../../messaging/ports.ts';
 import { conditionOf } from './beating-world.ts';
 

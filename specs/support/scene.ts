@@ -1,8 +1,8 @@
 // A scene for specs of placement: nodes and pods as objects, as the API has them, read by the code that reads
 // the view.
-import type { ActorRecord } from '../../actors/kernel/record.ts';
-import type { View } from '../../actors/kernel/view.ts';
-import type { Change } from '../../actors/kernel/view-entry.ts';
+import type { ActorRecord } from '../../actors/kernel/store/record.ts';
+import type { View } from '../../actors/kernel/store/view.ts';
+import type { Change } from '../../actors/kernel/store/view-entry.ts';
 import { type NodeTable, nodeTableOf } from '../../actors/pod/node-table.ts';
 import { type Choice, choose } from '../../actors/pod/placement/choose.ts';
 import { wantedOf } from '../../actors/pod/placement/wanted.ts';

@@ -1,6 +1,6 @@
 // One seed of a DaemonSet or StatefulSet that users change while hosts die, stand still and come back, and messages and
 // writes are lost, late or double. What must hold at every commit, and when all has settled, says each kind for itself.
-import { decodeRecord } from '../../actors/kernel/record.ts';
+import { decodeRecord } from '../../actors/kernel/store/record.ts';
 import { CLUSTER, SimCluster } from '../../lab/sim/cluster.ts';
 import type { Swarm } from '../../lab/sim/swarm.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';

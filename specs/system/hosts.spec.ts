@@ -1,8 +1,9 @@
 // Three hosts on three nats-servers, while pods are made and deleted: every process is killed in its turn; hosts are paused,
 // paused together with the server that leads, cut off, and replaced by newer ones. In the end everything has settled: what
 // was acknowledged is there and runs once, what was deleted is gone.
-import { type ActorRecord, decodeRecord } from '../../actors/kernel/record.ts';
-import { versionOf } from '../../actors/kernel/versions.ts';
+
+import { versionOf } from '../../actors/kernel/registry/versions.ts';
+import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
 import { decode } from '../../messaging/envelope.ts';
 import { shardOf } from '../../messaging/identity.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';

@@ -6,7 +6,7 @@ import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type RunningHost, startHost } from '../../actors/host.ts';
-import { Notes } from '../../actors/kernel/notes.ts';
+import { Notes } from '../../actors/kernel/events/notes.ts';
 import { eventsAtDoor } from '../../actors/node/agent/events-at-door.ts';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
 import { machineFacts } from '../../actors/node/agent/real-machine.ts';

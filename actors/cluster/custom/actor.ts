@@ -12,12 +12,12 @@ import { Findings } from '../../../schemas/findings.ts';
 import { groupOf } from '../../../schemas/kind.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
 import { invalid } from '../../../schemas/validate.ts';
-import type { EffectScope } from '../../kernel/definition.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import { deleteObject, writeObjects } from '../../kernel/dispatch/writes.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
+import type { EffectScope } from '../../kernel/registry/definition.ts';
 import { hasHost } from '../../kernel/registry/hosted.ts';
-import type { View } from '../../kernel/view.ts';
+import type { View } from '../../kernel/store/view.ts';
 import { definitionMachine } from './machine.ts';
 
 const specIn = summarize(({ record }) => {

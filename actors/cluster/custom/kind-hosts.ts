@@ -5,13 +5,13 @@ import { subjectsOf } from '../../../messaging/subjects.ts';
 import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
-import type { ActorDefinition } from '../../kernel/definition.ts';
 import { Host } from '../../kernel/host.ts';
-import { openBuckets } from '../../kernel/host-buckets.ts';
 import type { HostOptions } from '../../kernel/host-options.ts';
 import { KERNEL_LIMITS } from '../../kernel/limits.ts';
-import { passiveActor } from '../../kernel/passive.ts';
-import { Router } from '../../kernel/router.ts';
+import type { ActorDefinition } from '../../kernel/registry/definition.ts';
+import { passiveActor } from '../../kernel/registry/passive.ts';
+import { Router } from '../../kernel/sharding/router.ts';
+import { openBuckets } from '../../kernel/store/host-buckets.ts';
 import { garbageCollection } from '../garbage-collector.ts';
 import { registerCustomKinds } from './registration.ts';
 

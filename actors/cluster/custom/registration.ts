@@ -5,9 +5,9 @@ import { type CustomResourceDefinition, definitionKind, HOSTED } from '../../../
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { validateUpdate } from '../../../schemas/validate.ts';
-import type { ActorDefinition } from '../../kernel/definition.ts';
 import type { Host } from '../../kernel/host.ts';
-import { passiveActor } from '../../kernel/passive.ts';
+import type { ActorDefinition } from '../../kernel/registry/definition.ts';
+import { passiveActor } from '../../kernel/registry/passive.ts';
 import { scale } from '../../workload/scale.ts';
 
 export function registerCustomKinds({

@@ -4,8 +4,8 @@ import type { ActorId } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { keptRecord } from '../../kernel/kept.ts';
-import type { ActorRecord } from '../../kernel/record.ts';
+import { keptRecord } from '../../kernel/store/kept.ts';
+import type { ActorRecord } from '../../kernel/store/record.ts';
 import type { JoinRole, TokenSpec } from './token.ts';
 
 export interface MemberSpec {

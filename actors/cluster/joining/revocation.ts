@@ -2,8 +2,8 @@
 // One record, from which the servers' list is made anew each time. Pure.
 import type { ActorId } from '../../../messaging/identity.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { keptRecord } from '../../kernel/kept.ts';
-import type { ActorRecord } from '../../kernel/record.ts';
+import { keptRecord } from '../../kernel/store/kept.ts';
+import type { ActorRecord } from '../../kernel/store/record.ts';
 import type { MemberSpec } from './member.ts';
 
 export interface Revoked {

@@ -4,7 +4,7 @@ import { asTroupeError, decode, encode, respondError } from '../../../messaging/
 import type { Message, Subscription } from '../../../messaging/ports.ts';
 import { parseTrust } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { deleteKept, readKept, writeKept } from '../../kernel/kept.ts';
+import { deleteKept, readKept, writeKept } from '../../kernel/store/kept.ts';
 import type { SigningDesk } from './desk.ts';
 import { type MemberSpec, memberKey, memberOf, readTokenRequest } from './member.ts';
 import { receive } from './reception.ts';

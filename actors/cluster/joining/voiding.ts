@@ -1,7 +1,7 @@
 // Takes a credential back: first on the cluster's list of those that are void, then at every NATS server. What fails
 // midway can be asked for again.
 import type { Bucket, Clock } from '../../../messaging/ports.ts';
-import { changeKept } from '../../kernel/kept.ts';
+import { changeKept } from '../../kernel/store/kept.ts';
 import type { MemberSpec } from './member.ts';
 import { type Revoked, revokedIn, revokedKey, withRevoked } from './revocation.ts';
 

@@ -8,12 +8,12 @@
 
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import type { ActorDefinition } from '../definition.ts';
 import { backOff, type KernelLimits } from '../limits.ts';
+import type { ActorDefinition } from '../registry/definition.ts';
 import type { Registry } from '../registry/registry.ts';
-import type { Router } from '../router.ts';
-import type { View } from '../view.ts';
-import type { Change, ViewEntry } from '../view-entry.ts';
+import type { Router } from '../sharding/router.ts';
+import type { View } from '../store/view.ts';
+import type { Change, ViewEntry } from '../store/view-entry.ts';
 import { RECONCILE, type Reconciled, type SharedRule } from './observation.ts';
 import { POSTPONE_MS } from './reconciler.ts';
 import { ownerRelation, type Relation, watchRelation } from './relations.ts';

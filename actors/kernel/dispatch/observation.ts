@@ -4,8 +4,8 @@
 import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Selector } from '../../../schemas/selector.ts';
-import type { View } from '../view.ts';
-import type { ViewEntry } from '../view-entry.ts';
+import type { View } from '../store/view.ts';
+import type { ViewEntry } from '../store/view-entry.ts';
 import type { KindRef, ReferenceWatch, SelectorWatch, SourceWatch } from './watch.ts';
 
 /** The message by which the dispatcher asks an actor to reconcile. */

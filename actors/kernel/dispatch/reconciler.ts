@@ -1,13 +1,13 @@
 // The actor's side of a reconcile message: runs the kind's `observe` and builds the message that the machine receives.
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
-import { isVerb, type Loaded } from '../decide.ts';
-import type { ActorDefinition } from '../definition.ts';
-import type { Answer, Mail } from '../mailbox.ts';
-import { stateOf } from '../record.ts';
-import type { Effect } from '../step.ts';
-import type { View } from '../view.ts';
-import type { ViewEntry } from '../view-entry.ts';
+import { isVerb, type Loaded } from '../activation/decide.ts';
+import type { Answer, Mail } from '../activation/mailbox.ts';
+import type { Effect } from '../activation/step.ts';
+import type { ActorDefinition } from '../registry/definition.ts';
+import { stateOf } from '../store/record.ts';
+import type { View } from '../store/view.ts';
+import type { ViewEntry } from '../store/view-entry.ts';
 import type { ObserveScope, SharedRule } from './observation.ts';
 import { controlledEntries, keyBeside, selectedEntries } from './relations.ts';
 import { schemaOf } from './watch.ts';

@@ -5,8 +5,8 @@ import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
 import { matches, type Selector } from '../../../schemas/selector.ts';
-import type { View } from '../view.ts';
-import type { ViewEntry } from '../view-entry.ts';
+import type { View } from '../store/view.ts';
+import type { ViewEntry } from '../store/view-entry.ts';
 import { summarize, ViewIndex } from './view-index.ts';
 import {
   type KindWatch,

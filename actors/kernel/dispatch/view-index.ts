@@ -1,7 +1,7 @@
 // Secondary indexes over a view, and cached summaries of its entries. Both are declared once in a module and hold
 // their data per view, from the first use on, so an index that no actor reads costs nothing.
-import type { View } from '../view.ts';
-import type { ViewEntry } from '../view-entry.ts';
+import type { View } from '../store/view.ts';
+import type { ViewEntry } from '../store/view-entry.ts';
 
 /** Caches `read` for each revision of an object, so that the record is decoded once. */
 export function summarize<T>(read: (entry: ViewEntry) => T): (entry: ViewEntry) => T {

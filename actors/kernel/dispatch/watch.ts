@@ -5,8 +5,8 @@ import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { Selector } from '../../../schemas/selector.ts';
-import type { View } from '../view.ts';
-import type { ViewEntry } from '../view-entry.ts';
+import type { View } from '../store/view.ts';
+import type { ViewEntry } from '../store/view-entry.ts';
 
 /** A kind, by its schema or its definition. */
 export type KindRef = Kind | { readonly kind: Kind };

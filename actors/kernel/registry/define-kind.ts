@@ -7,9 +7,9 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
 import { validateUpdate } from '../../../schemas/validate.ts';
-import type { ActorDefinition, EffectScope } from '../definition.ts';
 import type { Observe } from '../dispatch/observation.ts';
 import { writeObjects } from '../dispatch/writes.ts';
+import type { ActorDefinition, EffectScope } from './definition.ts';
 import type { ActionOf } from './machine-types.ts';
 import { fromUserOptions, type ObjectOf, type UserKindOptions } from './user-kind.ts';
 

@@ -3,8 +3,8 @@
 import type { StateMachine } from 'xstate';
 import type { ErrorCode } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { Occurrence } from '../definition.ts';
 import type { DependentsOutdated } from '../dispatch/writes.ts';
+import type { Occurrence } from './definition.ts';
 
 /** The current objects of `owns` and `watches`. Sent when they, the spec or the state change. */
 export interface RelatedChanged {

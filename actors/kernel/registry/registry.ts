@@ -2,7 +2,7 @@
 // removed while the host runs.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { ActorDefinition } from '../definition.ts';
+import type { ActorDefinition } from './definition.ts';
 
 export class Registry {
   private readonly definitions = new Map<string, ActorDefinition>();

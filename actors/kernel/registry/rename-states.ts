@@ -1,7 +1,7 @@
 // The record upgrade for a machine whose top-level states were renamed or split.
 
-import type { RecordUpgrade } from '../record.ts';
-import { type ActorRecord, stateOf } from '../record.ts';
+import type { RecordUpgrade } from '../store/record.ts';
+import { type ActorRecord, stateOf } from '../store/record.ts';
 
 /** New state by former state. A function chooses it from the context. States that are not listed keep their name. */
 type StateMap<Context> = Readonly<Record<string, string | ((context: Context) => string)>>;

@@ -14,7 +14,7 @@ import type { LabelSelector } from '../../../schemas/references.ts';
 import { anything } from '../../../schemas/scalars.ts';
 import { selectorOf } from '../../../schemas/selector.ts';
 import { validate } from '../../../schemas/validate.ts';
-import type { ActorDefinition, PerformEffect } from '../definition.ts';
+import type { State } from '../activation/step.ts';
 import {
   type KindRef,
   type ObjectName,
@@ -22,7 +22,7 @@ import {
   type SelectorWatch,
   schemaOf,
 } from '../dispatch/watch.ts';
-import type { State } from '../step.ts';
+import type { ActorDefinition, PerformEffect } from './definition.ts';
 import type { ActionOf } from './machine-types.ts';
 import { prepareMachine, stepCheck } from './user-machine.ts';
 import { observeRelated, type UserScope, userScope } from './user-scope.ts';

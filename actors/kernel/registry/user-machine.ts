@@ -2,7 +2,7 @@
 
 import { type AnyStateMachine, type AnyStateNode, createMachine } from 'xstate';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { CheckStep } from '../step.ts';
+import type { CheckStep } from '../activation/step.ts';
 import { effect, kernelEffects } from './machine-types.ts';
 
 const AS_EFFECT = 'declare it with effect() in setup({ actions }) and implement it in `effects`';

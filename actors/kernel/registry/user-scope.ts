@@ -6,13 +6,13 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy, controllerOf } from '../../../schemas/owner.ts';
-import type { EffectScope } from '../definition.ts';
 import type { Observe } from '../dispatch/observation.ts';
 import { keyBeside } from '../dispatch/relations.ts';
 import type { ObjectName, ReferenceWatch, SelectorWatch } from '../dispatch/watch.ts';
 import { createObject, deleteObject, type Write, writeObjects } from '../dispatch/writes.ts';
-import { present } from '../record.ts';
-import type { ViewEntry } from '../view-entry.ts';
+import { present } from '../store/record.ts';
+import type { ViewEntry } from '../store/view-entry.ts';
+import type { EffectScope } from './definition.ts';
 
 /** The second argument of an effect. An effect can run more than once, so `uid` is a good idempotency key. */
 export interface UserScope<Own> extends Pick<EffectScope, 'signal' | 'uid' | 'fence' | 'note'> {

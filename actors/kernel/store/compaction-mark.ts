@@ -1,8 +1,8 @@
 // The record of how far the object store is compacted. It only moves forward.
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
-import { changeKept, keptRecord, readKept } from '../kept.ts';
-import type { ActorRecord } from '../record.ts';
+import { changeKept, keptRecord, readKept } from './kept.ts';
+import type { ActorRecord } from './record.ts';
 
 export interface CompactionMark {
   /** Values that were replaced or deleted at or before this revision may be gone. */

@@ -2,8 +2,8 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { readKept, writeKept } from '../kept.ts';
-import type { ActorRecord } from '../record.ts';
+import { readKept, writeKept } from './kept.ts';
+import type { ActorRecord } from './record.ts';
 
 /** Limits on superseded and deleted values. A field that is left out keeps the cluster's setting. */
 export interface Retention {

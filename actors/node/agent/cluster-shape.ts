@@ -5,8 +5,8 @@ import { answerOf } from '../../../messaging/envelope.ts';
 import type { World } from '../../../messaging/ports.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { ClusterShape } from '../../kernel/api/node-desk.ts';
 import { backOff } from '../../kernel/limits.ts';
-import type { ClusterShape } from '../../kernel/node-desk.ts';
 
 const FIRST_WAIT_MS = 50;
 const MOST_WAIT_MS = 1_000;

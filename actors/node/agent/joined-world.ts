@@ -3,7 +3,7 @@
 import { AwaitedBus } from '../../../messaging/awaited-bus.ts';
 import type { Clock, Store, World } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { ClusterShape } from '../../kernel/node-desk.ts';
+import type { ClusterShape } from '../../kernel/api/node-desk.ts';
 import { POD_NETWORK } from '../effects.ts';
 import { clusterShape } from './cluster-shape.ts';
 import type { Files } from './ports.ts';

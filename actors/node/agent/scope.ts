@@ -1,9 +1,9 @@
 // What every pod of a node shares: the ports, the node's name and addresses, the compiled machines, the limits.
 import type { Clock, Trace } from '../../../messaging/ports.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
-import type { Occurrence } from '../../kernel/definition.ts';
-import type { Involved } from '../../kernel/similar-notes.ts';
-import { Stepper } from '../../kernel/step.ts';
+import { Stepper } from '../../kernel/activation/step.ts';
+import type { Involved } from '../../kernel/events/similar-notes.ts';
+import type { Occurrence } from '../../kernel/registry/definition.ts';
 import type { Announce } from './announcing.ts';
 import { containerMachine } from './container/machine.ts';
 import type { ContainerContext } from './container/run.ts';

@@ -3,8 +3,8 @@
 // up first.
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { View } from '../../kernel/view.ts';
-import type { Change } from '../../kernel/view-entry.ts';
+import type { View } from '../../kernel/store/view.ts';
+import type { Change } from '../../kernel/store/view-entry.ts';
 import { referencedKeys } from './references.ts';
 
 const CLAIMS = 'persistentvolumeclaims';

@@ -7,7 +7,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { isTooDeep } from '../../../schemas/validate.ts';
-import { applyDocument } from '../../kernel/merge.ts';
+import { applyDocument } from '../../kernel/api/merge.ts';
 import { forbidden } from './words.ts';
 
 /** Labels in Kubernetes' own domains that kubelets set. */

@@ -1,7 +1,7 @@
 // The pods of which a host's view shows that no node takes them, or that they just look for one: all of the cluster's,
 // whoever holds them, in the order in which they may have what comes up. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { ViewEntry } from '../../kernel/view-entry.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import type { PodContext } from '../machine.ts';
 import { HELPS } from '../placement/helps.ts';
 import { rankOf } from '../placement/refusals.ts';

@@ -8,7 +8,7 @@
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { Timer } from '../../../messaging/ports.ts';
 import type { Notify, SourceHost } from '../../kernel/dispatch/watch.ts';
-import type { ViewEntry } from '../../kernel/view-entry.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { type NodeTable, nodeTableOf } from '../node-table.ts';
 import { Look } from './look.ts';
 import { Stirs } from './stirs.ts';

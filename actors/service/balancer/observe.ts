@@ -9,7 +9,7 @@ import { serviceKind } from '../../../schemas/service/kind.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { ViewIndex } from '../../kernel/dispatch/view-index.ts';
 import type { Watch } from '../../kernel/dispatch/watch.ts';
-import type { View } from '../../kernel/view.ts';
+import type { View } from '../../kernel/store/view.ts';
 import { CLAIM_PLURALS, claimIn, claimKey, isSameService } from '../claim-key.ts';
 import { slicesOf } from '../endpoints/observe.ts';
 import type { ServiceEvent } from '../events.ts';

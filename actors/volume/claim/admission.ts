@@ -5,8 +5,8 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { compareQuantities } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { defaultOf, type StorageClass } from '../../../schemas/volume/storage-class.ts';
-import type { Admit, Claim } from '../../kernel/admission.ts';
-import { readKept } from '../../kernel/kept.ts';
+import type { Admit, Claim } from '../../kernel/registry/admission.ts';
+import { readKept } from '../../kernel/store/kept.ts';
 
 /** Kubernetes' DefaultStorageClass. */
 export const admitClass: Admit = async (body, others) => {

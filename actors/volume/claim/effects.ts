@@ -5,7 +5,7 @@ import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
 import { bytesOf, formatBytes } from '../../../schemas/quantity.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
-import type { EffectScope, Occurrence, PerformEffect } from '../../kernel/definition.ts';
+import type { EffectScope, Occurrence, PerformEffect } from '../../kernel/registry/definition.ts';
 import { catchUp } from '../catch-up.ts';
 import { secretsFor } from '../driver-secrets.ts';
 import { askMaker } from '../makers.ts';

@@ -5,7 +5,7 @@
 import { assign, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
-import type { Occurrence } from '../../kernel/definition.ts';
+import type { Occurrence } from '../../kernel/registry/definition.ts';
 import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
 import { CLAIM_PROTECTION, isEnding, isProtectedBy, letGo, protectedBy } from '../finalizers.ts';
 import { isLarger } from '../fit.ts';

@@ -2,9 +2,9 @@
 // nothing of it is stored.
 import { keyOf } from '../../../messaging/identity.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
-import type { OwnVerb } from '../../kernel/definition.ts';
-import { epochOf } from '../../kernel/node-rules.ts';
-import { notFound } from '../../kernel/verbs.ts';
+import { epochOf } from '../../kernel/api/node-rules.ts';
+import { notFound } from '../../kernel/api/verbs.ts';
+import type { OwnVerb } from '../../kernel/registry/definition.ts';
 import type { MeasureAnswer } from '../protocol.ts';
 import { storageTableOf } from '../table.ts';
 

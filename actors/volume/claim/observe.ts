@@ -11,8 +11,8 @@ import { snapshotKind, type VolumeSnapshot } from '../../../schemas/volume/snaps
 import { storageClassKind } from '../../../schemas/volume/storage-class.ts';
 import { readModel } from '../../kernel/dispatch/read-model.ts';
 import type { Notify, SourceHost } from '../../kernel/dispatch/watch.ts';
-import type { View } from '../../kernel/view.ts';
-import type { ViewEntry } from '../../kernel/view-entry.ts';
+import type { View } from '../../kernel/store/view.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { nodeSummary, podSummary, reconcileBy, tableWatch } from '../reconcile.ts';
 import { NO_CLASS, type StorageTable, storageTableOf } from '../table.ts';
 import { claimKey, claimsOf } from '../uses.ts';

@@ -6,7 +6,7 @@ import { asTroupeError } from '../../../messaging/envelope.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { bytesOf } from '../../../schemas/quantity.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
-import type { EffectScope, PerformEffect } from '../../kernel/definition.ts';
+import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { provisionerSecret, secretMembers, secretsFor } from '../driver-secrets.ts';
 import { askMaker, isService, REFUSALS } from '../makers.ts';
 import { type Provision, ProvisionAnswer } from '../protocol.ts';

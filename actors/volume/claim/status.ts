@@ -1,6 +1,6 @@
 // What users see of a claim's state, in Kubernetes' words. Pure.
 import { timestamp } from '../../../schemas/time.ts';
-import type { State } from '../../kernel/step.ts';
+import type { State } from '../../kernel/activation/step.ts';
 import type { ClaimContext } from './machine.ts';
 
 export function claimStatus({ value, context }: State): Record<string, unknown> {

@@ -3,8 +3,8 @@
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import type { EffectScope, Occurrence, PerformEffect } from '../../kernel/definition.ts';
-import { readKept } from '../../kernel/kept.ts';
+import type { EffectScope, Occurrence, PerformEffect } from '../../kernel/registry/definition.ts';
+import { readKept } from '../../kernel/store/kept.ts';
 import { secretOfContent, secretsFor } from '../driver-secrets.ts';
 import { askMaker, REFUSALS } from '../makers.ts';
 import { UnprovisionAnswer } from '../protocol.ts';

@@ -5,7 +5,7 @@ import { assign, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
-import type { Occurrence } from '../../kernel/definition.ts';
+import type { Occurrence } from '../../kernel/registry/definition.ts';
 import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
 import { CONTENT_PROTECTION, isEnding, isProtectedBy, letGo, protectedBy } from '../finalizers.ts';
 import type { ContentEvent } from './events.ts';

@@ -1,7 +1,7 @@
 // What users see of a VolumeSnapshotContent's state, and what a VolumeSnapshot that asks for it is told. Pure.
 import type { AnyEventObject } from 'xstate';
-import type { ActorRecord } from '../../kernel/record.ts';
-import type { State } from '../../kernel/step.ts';
+import type { State } from '../../kernel/activation/step.ts';
+import type { ActorRecord } from '../../kernel/store/record.ts';
 import type { ContentClaimAnswer } from './events.ts';
 import { type ContentContext, refusalFor, specOf } from './machine.ts';
 

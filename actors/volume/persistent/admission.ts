@@ -1,8 +1,8 @@
 // What a claim says about a change of its volume: who clears the claimRef of one that is in use does not give it to
 // somebody else. Kubernetes, too, binds such a volume to its claim again. Reads claims; never changes one.
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
-import type { Claim } from '../../kernel/admission.ts';
-import { readKept } from '../../kernel/kept.ts';
+import type { Claim } from '../../kernel/registry/admission.ts';
+import { readKept } from '../../kernel/store/kept.ts';
 import type { ClaimContext } from '../claim/machine.ts';
 import { volumeNameFor } from '../claim/object.ts';
 import { claimKey } from '../uses.ts';

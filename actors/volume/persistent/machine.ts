@@ -4,7 +4,7 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
-import type { Occurrence } from '../../kernel/definition.ts';
+import type { Occurrence } from '../../kernel/registry/definition.ts';
 import { effect, eventOf, kernelEffect } from '../../kernel/registry/machine-types.ts';
 import { isEnding, isProtectedBy, letGo, protectedBy, VOLUME_PROTECTION } from '../finalizers.ts';
 import { mismatch } from '../fit.ts';

@@ -1,7 +1,7 @@
 // What users see of a VolumeSnapshot's state. Pure.
 import { formatBytes } from '../../../schemas/quantity.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import type { State } from '../../kernel/step.ts';
+import type { State } from '../../kernel/activation/step.ts';
 import type { SnapshotContext } from './machine.ts';
 
 export function snapshotStatus({ context }: State): Record<string, unknown> {

@@ -3,9 +3,9 @@
 import { timestamp } from '../../../schemas/time.ts';
 import { type CronJobStatus, cronJobKind } from '../../../schemas/workload/cron-job.ts';
 import { jobKind } from '../../../schemas/workload/job.ts';
+import type { State } from '../../kernel/activation/step.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
-import type { State } from '../../kernel/step.ts';
 import { limitReplicas } from '../limits.ts';
 import { cronJobEffects } from './effects.ts';
 import { CronTold } from './events.ts';

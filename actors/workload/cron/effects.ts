@@ -6,7 +6,7 @@ import { controlledBy } from '../../../schemas/owner.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { CronJob } from '../../../schemas/workload/cron-job.ts';
 import { SCHEDULED } from '../../../schemas/workload/notes.ts';
-import type { EffectScope, PerformEffect } from '../../kernel/definition.ts';
+import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { isNamespaceEnding } from '../namespace.ts';
 import { UNKNOWN } from '../pods.ts';
 import type { CronContext } from './plan.ts';

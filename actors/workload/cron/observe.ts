@@ -4,7 +4,7 @@ import { jobKind } from '../../../schemas/workload/job.ts';
 import { INSTANTIATE } from '../../../schemas/workload/notes.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
-import type { ViewEntry } from '../../kernel/view-entry.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import type { CronSeen, RunSeen } from './events.ts';
 import type { CronContext } from './plan.ts';
 

@@ -1,9 +1,9 @@
 // The actor of a DaemonSet: its plan, effects and status tied together for the kernel.
 
 import { type DaemonSet as Daemons, daemonSetKind } from '../../../schemas/workload/daemon-set.ts';
-import type { PerformEffect } from '../../kernel/definition.ts';
+import type { State } from '../../kernel/activation/step.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
-import type { State } from '../../kernel/step.ts';
+import type { PerformEffect } from '../../kernel/registry/definition.ts';
 import { end, makePods } from '../pods.ts';
 import { UpkeepTold } from '../upkeep/events.ts';
 import { upkeepMachine, upkeepUpgrade } from '../upkeep/machine.ts';

@@ -6,7 +6,7 @@
 
 import { shareOf } from '../../../schemas/share.ts';
 import type { DaemonSet, DaemonSetSpec } from '../../../schemas/workload/daemon-set.ts';
-import { generatedName } from '../../kernel/naming.ts';
+import { generatedName } from '../../kernel/api/naming.ts';
 import type { Fit, PodSeen, PodsSeen } from '../upkeep/events.ts';
 import { templateHash } from '../upkeep/hash.ts';
 import type { Strategy } from '../upkeep/machine.ts';

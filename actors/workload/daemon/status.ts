@@ -1,6 +1,6 @@
 // What users see of a DaemonSet. Pure.
 import type { DaemonSetStatus } from '../../../schemas/workload/daemon-set.ts';
-import type { State } from '../../kernel/step.ts';
+import type { State } from '../../kernel/activation/step.ts';
 import type { DaemonContext } from './plan.ts';
 
 export function daemonStatus({ context }: State<DaemonContext>): DaemonSetStatus {

@@ -4,8 +4,8 @@ import { type ReplicaSet, replicaSetKind } from '../../../schemas/workload/repli
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
-import { stateOf } from '../../kernel/record.ts';
-import type { ViewEntry } from '../../kernel/view-entry.ts';
+import { stateOf } from '../../kernel/store/record.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
 import type { SetContext } from '../set/plan.ts';
 import type { DeploymentSeen, SetSeen } from './events.ts';

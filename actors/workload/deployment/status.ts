@@ -1,7 +1,7 @@
 // What users see of a Deployment. Pure.
 import { timestamp } from '../../../schemas/time.ts';
 import type { DeploymentStatus } from '../../../schemas/workload/deployment.ts';
-import type { State } from '../../kernel/step.ts';
+import type { State } from '../../kernel/activation/step.ts';
 import type { DeploymentContext } from './plan.ts';
 
 export function deploymentStatus({ context }: State<DeploymentContext>): DeploymentStatus {

@@ -6,7 +6,7 @@ import { controlledBy } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
 import { ALLOWED, DESIRED, HASH_LABEL, REVISION, REVISION_HISTORY } from '../../../schemas/workload/notes.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
-import { LAST_APPLIED } from '../../kernel/merge.ts';
+import { LAST_APPLIED } from '../../kernel/api/merge.ts';
 import { boundsOf } from './sizes.ts';
 
 const OWN: ReadonlySet<string> = new Set([LAST_APPLIED, REVISION, REVISION_HISTORY, DESIRED, ALLOWED]);

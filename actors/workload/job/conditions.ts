@@ -1,7 +1,7 @@
 // What a Job comes to, and what it says of that in conditions, with Kubernetes' reasons: first what it will be; then,
 // when all its pods have ended, that it is. Pure.
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
-import type { Occurrence } from '../../kernel/definition.ts';
+import type { Occurrence } from '../../kernel/registry/definition.ts';
 import type { Counts } from './count.ts';
 
 export interface Condition {

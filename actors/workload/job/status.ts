@@ -1,7 +1,7 @@
 // What users see of a Job. Pure.
 import { timestamp } from '../../../schemas/time.ts';
 import type { Job, JobStatus } from '../../../schemas/workload/job.ts';
-import type { State } from '../../kernel/step.ts';
+import type { State } from '../../kernel/activation/step.ts';
 import { endOf } from './conditions.ts';
 import { textOfIndexes } from './indexes.ts';
 import type { JobContext } from './plan.ts';

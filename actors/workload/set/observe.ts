@@ -8,7 +8,7 @@ import { controlledEntries } from '../../kernel/dispatch/relations.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
 import { backOff } from '../../kernel/limits.ts';
-import type { ViewEntry } from '../../kernel/view-entry.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { Adoption } from '../adoption.ts';
 import type { SetCounted } from './events.ts';
 import { FIRST_RETRY_MS, MOST_RETRY_MS, type SetContext } from './plan.ts';

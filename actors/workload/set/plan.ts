@@ -7,7 +7,7 @@
 
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
-import { generatedName } from '../../kernel/naming.ts';
+import { generatedName } from '../../kernel/api/naming.ts';
 import type { Member, SetCounted } from './events.ts';
 
 export interface Tally {

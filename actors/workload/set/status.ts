@@ -1,7 +1,7 @@
 // What users see of a ReplicaSet. Pure.
 import { timestamp } from '../../../schemas/time.ts';
 import type { ReplicaSetStatus } from '../../../schemas/workload/replica-set.ts';
-import type { State } from '../../kernel/step.ts';
+import type { State } from '../../kernel/activation/step.ts';
 import type { SetContext } from './plan.ts';
 
 export function setStatus({ context }: State<SetContext>): ReplicaSetStatus {

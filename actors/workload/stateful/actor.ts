@@ -1,8 +1,8 @@
 // The actor of a StatefulSet: its plan, effects and status tied together for the kernel.
 
 import { statefulSetKind } from '../../../schemas/workload/stateful-set.ts';
+import type { State } from '../../kernel/activation/step.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
-import type { State } from '../../kernel/step.ts';
 import { limitReplicas } from '../limits.ts';
 import { scale } from '../scale.ts';
 import { UpkeepTold } from '../upkeep/events.ts';

@@ -8,7 +8,7 @@ import { sameJson } from '../../../schemas/same-json.ts';
 import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { outdated, patchMetadata, type Write } from '../../kernel/dispatch/writes.ts';
-import type { View } from '../../kernel/view.ts';
+import type { View } from '../../kernel/store/view.ts';
 import { claimKey } from '../../volume/uses.ts';
 import type { PodSeen } from '../upkeep/events.ts';
 import { adoption, type Observed, podSummary, podsOrHistory } from '../upkeep/observe.ts';

@@ -1,6 +1,6 @@
 // What users see of a StatefulSet. Pure.
 import type { StatefulSetStatus } from '../../../schemas/workload/stateful-set.ts';
-import type { State } from '../../kernel/step.ts';
+import type { State } from '../../kernel/activation/step.ts';
 import { templateHash } from '../upkeep/hash.ts';
 import type { StatefulContext } from './plan.ts';
 

@@ -7,7 +7,6 @@ import {
   controllerRevisionKind,
 } from '../../../schemas/workload/controller-revision.ts';
 import type { DaemonSet } from '../../../schemas/workload/daemon-set.ts';
-import type { ActorContext } from '../../kernel/definition.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import {
@@ -16,7 +15,8 @@ import {
   deleteObject,
   outdated,
 } from '../../kernel/dispatch/writes.ts';
-import { passiveActor } from '../../kernel/passive.ts';
+import type { ActorContext } from '../../kernel/registry/definition.ts';
+import { passiveActor } from '../../kernel/registry/passive.ts';
 import { notesOf } from '../deployment/template.ts';
 import { hashLabel, templateHash } from './hash.ts';
 

@@ -1,6 +1,5 @@
 // The decisions of a DaemonSet or StatefulSet: it creates and deletes the pods that its plan calls for.
 import { enqueueActions, setup } from 'xstate';
-import type { RecordUpgrade } from '../../kernel/record.ts';
 import {
   effect,
   kernelEffects,
@@ -8,6 +7,7 @@ import {
   transitionsBetween,
 } from '../../kernel/registry/machine-types.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
+import type { RecordUpgrade } from '../../kernel/store/record.ts';
 import { REPEAT_MS } from '../batches.ts';
 import { addedTo, failedCreate } from '../pods.ts';
 import { rolloutComplete } from '../rollout.ts';

@@ -6,7 +6,7 @@ import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { Owns } from '../../kernel/dispatch/watch.ts';
 import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
-import type { ViewEntry } from '../../kernel/view-entry.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
 import type { PodSeen, PodsSeen } from './events.ts';
 import { observeHistory } from './history.ts';

@@ -1,8 +1,8 @@
 // A value pushed into every door of a Secret, with good input and bad, and looked for in all that a cluster says: facts,
 // dead letters, Events, traces, answers to the wrong, and what an actor keeps beside its object.
 import { assign, setup } from 'xstate';
-import { type ActorDefinition, defineActor } from '../../../actors/kernel/definition.ts';
-import { LAST_APPLIED } from '../../../actors/kernel/merge.ts';
+import { LAST_APPLIED } from '../../../actors/kernel/api/merge.ts';
+import { type ActorDefinition, defineActor } from '../../../actors/kernel/registry/definition.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { keyOf, shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';

@@ -7,7 +7,7 @@ import {
   verdictOn,
 } from '../../../actors/disruption/budget.ts';
 import { budgetMachine } from '../../../actors/disruption/machine.ts';
-import { Stepper } from '../../../actors/kernel/step.ts';
+import { Stepper } from '../../../actors/kernel/activation/step.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { validate } from '../../../schemas/validate.ts';
 

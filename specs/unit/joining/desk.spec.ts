@@ -5,7 +5,7 @@ import { JoinDesk } from '../../../actors/cluster/joining/desk.ts';
 import { memberKey } from '../../../actors/cluster/joining/member.ts';
 import { revokedKey, withRevoked } from '../../../actors/cluster/joining/revocation.ts';
 import { type TokenSpec, tokenKey, tokenOf, tokenRecord } from '../../../actors/cluster/joining/token.ts';
-import { decodeRecord, encodeRecord } from '../../../actors/kernel/record.ts';
+import { decodeRecord, encodeRecord } from '../../../actors/kernel/store/record.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';

@@ -5,8 +5,8 @@ import { type MemberSpec, memberKey, memberRecord } from '../../../actors/cluste
 import { revokedIn, revokedKey } from '../../../actors/cluster/joining/revocation.ts';
 import { tokenKey, tokenOf } from '../../../actors/cluster/joining/token.ts';
 import { TrustDesk } from '../../../actors/cluster/joining/trust-desk.ts';
-import { readKept } from '../../../actors/kernel/kept.ts';
-import { encodeRecord } from '../../../actors/kernel/record.ts';
+import { readKept } from '../../../actors/kernel/store/kept.ts';
+import { encodeRecord } from '../../../actors/kernel/store/record.ts';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';

@@ -1,7 +1,7 @@
 // A host that ends in order, or gives a part of its shards to one that joined: what is in its mailboxes and under way
 // comes to its end first, nothing is lost, and the next holder does nothing a second time.
 
-import type { EffectScope } from '../../../actors/kernel/definition.ts';
+import type { EffectScope } from '../../../actors/kernel/registry/definition.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';

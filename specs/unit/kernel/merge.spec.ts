@@ -1,5 +1,5 @@
 // Merge patches and the three-way merge of apply.
-import { applyDocument, LAST_APPLIED, withLastApplied } from '../../../actors/kernel/merge.ts';
+import { applyDocument, LAST_APPLIED, withLastApplied } from '../../../actors/kernel/api/merge.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
 import { sameJson } from '../../../schemas/same-json.ts';

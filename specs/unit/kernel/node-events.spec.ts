@@ -1,4 +1,4 @@
-import { writeNodeEvent } from '../../../actors/kernel/node-events.ts';
+import { writeNodeEvent } from '../../../actors/kernel/events/node-events.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 
 test('an Event that a node tells two hosts of is made once, and the node hears so from both', async () => {

@@ -1,4 +1,4 @@
-import { Notes } from '../../../actors/kernel/notes.ts';
+import { Notes } from '../../../actors/kernel/events/notes.ts';
 import { decode } from '../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';

@@ -1,5 +1,5 @@
 // Server-side apply, as kube-apiserver 1.34 did it when it was given the same.
-import { applyAsOwner, noteUpdate } from '../../../actors/kernel/ownership/apply.ts';
+import { applyAsOwner, noteUpdate } from '../../../actors/kernel/api/ownership/apply.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';
 

@@ -1,5 +1,5 @@
 // Lists are one snapshot and cost linear time; lists and watches honour resource versions.
-import { ViewEntry } from '../../../actors/kernel/view-entry.ts';
+import { ViewEntry } from '../../../actors/kernel/store/view-entry.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { apiWorld, configMap, secret } from '../../support/api-world.ts';

@@ -1,8 +1,8 @@
 // What the compactor removes and keeps, and how the policy is set.
 import type { StartHostOptions } from '../../../actors/host.ts';
-import { keptRecord, writeKept } from '../../../actors/kernel/kept.ts';
 import { CompactedLog } from '../../../actors/kernel/store/compacted-log.ts';
 import { advanceMark, readMark } from '../../../actors/kernel/store/compaction-mark.ts';
+import { keptRecord, writeKept } from '../../../actors/kernel/store/kept.ts';
 import { clusterId } from '../../../actors/kernel/store/retention.ts';
 import { retentionChecks } from '../../../cli/doctor/retention-checks.ts';
 import { retentionOf } from '../../../cli/up/retention-flags.ts';

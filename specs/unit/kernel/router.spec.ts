@@ -1,6 +1,6 @@
 // How long a question is asked: measured by what has passed, whatever the wall clock is set to meanwhile.
 import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
-import { Router } from '../../../actors/kernel/router.ts';
+import { Router } from '../../../actors/kernel/sharding/router.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';

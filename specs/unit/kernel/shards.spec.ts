@@ -1,5 +1,5 @@
 // Several hosts on one cluster: who holds what, and what happens when one joins, leaves, dies or cannot be heard.
-import { preferred } from '../../../actors/kernel/shards.ts';
+import { preferred } from '../../../actors/kernel/sharding/shards.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
 const SHARDS = 64;

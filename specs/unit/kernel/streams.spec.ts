@@ -1,5 +1,5 @@
 // What the door makes of a request for a stream, before any node hears of it.
-import { streamOrder } from '../../../actors/kernel/streams.ts';
+import { streamOrder } from '../../../actors/kernel/api/streams.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 
 function pod(

@@ -1,4 +1,4 @@
-import { Timers } from '../../../actors/kernel/timers.ts';
+import { Timers } from '../../../actors/kernel/timers/timers.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 
 function fixture() {

@@ -1,9 +1,9 @@
 // A rolling upgrade: hosts that know two versions of a kind's records side by side. The newer writes what the older can
 // read until all can read more; what was written in the newer version the older one leaves alone.
 import { assign, setup } from 'xstate';
-import type { ActorDefinition } from '../../../actors/kernel/definition.ts';
-import type { ActorRecord } from '../../../actors/kernel/record.ts';
-import { downgraded, upgraded, versionOf } from '../../../actors/kernel/versions.ts';
+import type { ActorDefinition } from '../../../actors/kernel/registry/definition.ts';
+import { downgraded, upgraded, versionOf } from '../../../actors/kernel/registry/versions.ts';
+import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';

@@ -1,5 +1,5 @@
 // The read model of one process: it takes its time for a large bucket, keeps to records, and serves all its listeners.
-import { View } from '../../../actors/kernel/view.ts';
+import { View } from '../../../actors/kernel/store/view.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../messaging/system/trace.ts';

@@ -1,7 +1,7 @@
 // Which node may read what for the sake of its pods, over the life of those pods; and every place in a pod where a
 // ConfigMap or a Secret can be named.
 
-import type { View } from '../../../actors/kernel/view.ts';
+import type { View } from '../../../actors/kernel/store/view.ts';
 import { BoundPods } from '../../../actors/node/authority/bound-pods.ts';
 import { referencedKeys } from '../../../actors/node/authority/references.ts';
 import type { KubeObject } from '../../../schemas/object.ts';

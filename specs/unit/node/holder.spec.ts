@@ -1,6 +1,6 @@
 // Who holds a node's name: the first machine, until it is not heard any more; what users are told of it; and that an
 // epoch only grows.
-import { type Step, Stepper } from '../../../actors/kernel/step.ts';
+import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { nodeActor } from '../../../actors/node/actor.ts';
 import { CONTEST_MS, isContested } from '../../../actors/node/holder.ts';
 import { type NodeContext, nodeMachine } from '../../../actors/node/machine.ts';

@@ -1,6 +1,6 @@
 // The Node's chart as a graph: every state can be reached and deleted; and what each event makes of conditions, taints
 // and the brake.
-import { type Step, Stepper } from '../../../actors/kernel/step.ts';
+import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { type NodeContext, nodeMachine } from '../../../actors/node/machine.ts';
 import { nodeStatus } from '../../../actors/node/status.ts';
 import type { KubeObject } from '../../../schemas/object.ts';

@@ -1,6 +1,6 @@
 // What the Pod actor tells a node that reports.
 
-import type { ActorRecord } from '../../../actors/kernel/record.ts';
+import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import { Pod } from '../../../actors/pod/actor.ts';
 
 const record = {

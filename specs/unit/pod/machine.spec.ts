@@ -1,6 +1,6 @@
 // The Pod's chart as a graph: every state can be reached, every state can be deleted, and no rest is without
 // a way on.
-import { type Step, Stepper } from '../../../actors/kernel/step.ts';
+import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { podMachine } from '../../../actors/pod/machine.ts';
 
 const object = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'w', uid: 'u' }, spec: {} };

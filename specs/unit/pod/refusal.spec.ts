@@ -1,6 +1,6 @@
 // A node's refusal unbinds a pod, but only as the answer to the newest order: one that comes late would take a pod away
 // from a node that runs it already, and have it run twice.
-import { type Step, Stepper } from '../../../actors/kernel/step.ts';
+import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { podMachine } from '../../../actors/pod/machine.ts';
 
 const object = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'w', uid: 'u' }, spec: {} };

@@ -1,5 +1,5 @@
 // Claims and volumes find each other by Kubernetes' rules; a volume is one claim's alone.
-import { decodeRecord, encodeRecord } from '../../../actors/kernel/record.ts';
+import { decodeRecord, encodeRecord } from '../../../actors/kernel/store/record.ts';
 import { answerOf, encode } from '../../../messaging/envelope.ts';
 import { shardOf } from '../../../messaging/identity.ts';
 import { bucketsOf, subjectsOf } from '../../../messaging/subjects.ts';

@@ -1,6 +1,6 @@
 // The charts of claims, volumes and snapshots as graphs: every state can be reached, and from every state it comes to its end when
 // it is deleted.
-import { type Step, Stepper } from '../../../actors/kernel/step.ts';
+import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { claimMachine } from '../../../actors/volume/claim/machine.ts';
 import { contentMachine } from '../../../actors/volume/content/machine.ts';
 import { volumeMachine } from '../../../actors/volume/persistent/machine.ts';

@@ -1,5 +1,5 @@
 // What a Job decides from a look at its pods, and the states that it goes through.
-import { Stepper } from '../../../actors/kernel/step.ts';
+import { Stepper } from '../../../actors/kernel/activation/step.ts';
 import type { JobSeen, PodSeen } from '../../../actors/workload/job/events.ts';
 import { freeIndexes, textOfIndexes, withIndex } from '../../../actors/workload/job/indexes.ts';
 import { jobMachine } from '../../../actors/workload/job/machine.ts';

@@ -1,6 +1,6 @@
 // The chart of DaemonSets and StatefulSets as a graph, and what it asks for: each pod once, nothing for a while after a
 // refusal, and again what nothing has come of.
-import { type Step, Stepper } from '../../../actors/kernel/step.ts';
+import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { StatefulSet } from '../../../actors/workload/stateful/actor.ts';
 import { planOf, type StatefulContext } from '../../../actors/workload/stateful/plan.ts';
 import type { PodSeen } from '../../../actors/workload/upkeep/events.ts';

@@ -5,7 +5,7 @@ import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Container as ContainerSpec } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import type { Effect } from '../../../kernel/step.ts';
+import type { Effect } from '../../../kernel/activation/step.ts';
 import { ensureImage, imageOf } from '../images/ensure.ts';
 import type { PodPlace } from '../pod/downward.ts';
 import type { Watched } from '../probes/probes.ts';

@@ -3,7 +3,7 @@
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
-import type { State } from '../../../kernel/step.ts';
+import type { State } from '../../../kernel/activation/step.ts';
 import { isSidecar } from '../../../pod/amounts.ts';
 import type { ContainerContext, Observation } from '../container/run.ts';
 import type { PodSettings } from './events.ts';

@@ -3,8 +3,8 @@
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
+import type { Effect } from '../../../kernel/activation/step.ts';
 import { backOff } from '../../../kernel/limits.ts';
-import type { Effect } from '../../../kernel/step.ts';
 import { runtimeErrorKind, type SandboxConfig } from '../runtime/port.ts';
 import type { NodeScope } from '../scope.ts';
 import { leftOf } from '../time-left.ts';

@@ -5,7 +5,7 @@ import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import type { ContainerStatus, PodStatus } from '../../../../schemas/pod/pod-status.ts';
 import { timestamp } from '../../../../schemas/time.ts';
-import type { State } from '../../../kernel/step.ts';
+import type { State } from '../../../kernel/activation/step.ts';
 import { isSidecar } from '../../../pod/amounts.ts';
 import type { ContainerContext } from '../container/run.ts';
 import { containerStatusOf } from '../container/status.ts';

@@ -3,8 +3,8 @@
 import type { AnyEventObject } from 'xstate';
 import { hashOf } from '../../../../messaging/identity.ts';
 import type { Probe } from '../../../../schemas/pod/probe.ts';
-import { Cell } from '../../../kernel/cell.ts';
-import type { Effect } from '../../../kernel/step.ts';
+import { Cell } from '../../../kernel/activation/cell.ts';
+import type { Effect } from '../../../kernel/activation/step.ts';
 import { probeStepper } from '../scope.ts';
 import { leftOf } from '../time-left.ts';
 import { askContainer, type Respondent } from './ask.ts';

@@ -1,5 +1,5 @@
 // A container's chart as a graph: every state can be reached, from every state it can be stopped, nothing rests unasked.
-import { type Step, Stepper } from '../../../../actors/kernel/step.ts';
+import { type Step, Stepper } from '../../../../actors/kernel/activation/step.ts';
 import { containerMachine } from '../../../../actors/node/agent/container/machine.ts';
 import type { ContainerContext, ContainerSettings } from '../../../../actors/node/agent/container/run.ts';
 

@@ -1,6 +1,6 @@
 // What users see of a container on its way out.
 
-import type { State } from '../../../../actors/kernel/step.ts';
+import type { State } from '../../../../actors/kernel/activation/step.ts';
 import type { ContainerContext } from '../../../../actors/node/agent/container/run.ts';
 import { containerStatusOf } from '../../../../actors/node/agent/container/status.ts';
 

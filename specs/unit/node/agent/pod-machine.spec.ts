@@ -1,5 +1,5 @@
 // A pod's chart on its node as a graph: every state can be reached, from every state it can be stopped; whose turn it is.
-import { type Step, Stepper } from '../../../../actors/kernel/step.ts';
+import { type Step, Stepper } from '../../../../actors/kernel/activation/step.ts';
 import type { PodContext } from '../../../../actors/node/agent/pod/events.ts';
 import { podMachine } from '../../../../actors/node/agent/pod/machine.ts';
 import { turnOf } from '../../../../actors/node/agent/pod/turns.ts';

@@ -1,5 +1,5 @@
 // One probe's chart: thresholds, periods, verdicts; every state reachable.
-import { type Step, Stepper } from '../../../../actors/kernel/step.ts';
+import { type Step, Stepper } from '../../../../actors/kernel/activation/step.ts';
 import {
   type ProbeContext,
   type ProbeName,

@@ -1,0 +1,51 @@
+// What an activation needs of the host it lives on: the store, who owns what, and ears for what has happened.
+
+import type { ActorId } from '../../../messaging/identity.ts';
+import type { Bucket, World } from '../../../messaging/ports.ts';
+import type { TroupeError } from '../../../schemas/errors.ts';
+import type { SharedRule } from '../dispatch/observation.ts';
+import type { KernelLimits } from '../limits.ts';
+import type { ActorDefinition } from '../registry/definition.ts';
+import type { ActorRecord } from '../store/record.ts';
+import type { View } from '../store/view.ts';
+import type { Mail } from './mailbox.ts';
+import type { Effect } from './step.ts';
+
+/** What a host needs of an activation. */
+export interface ActiveActor {
+  readonly id: ActorId;
+  readonly key: string;
+  readonly definition: ActorDefinition;
+  /** Counts an effect as running until the returned function is called. */
+  begin(): () => void;
+}
+
+export interface ActivationHost {
+  readonly world: World;
+  readonly bucket: Bucket;
+  readonly view: View;
+  readonly sharedRule: SharedRule | undefined;
+  readonly limits: KernelLimits;
+  /** False once the host has given up the actor's shard. */
+  owns(id: ActorId): boolean;
+  /** False when the shard's last holder left nothing under way: what its actors want was asked for already. */
+  asksAgain(id: ActorId): boolean;
+  /** Nothing waits and nothing is under way any more. */
+  rested(activation: ActiveActor): void;
+  /** The newest version of a kind's records that every living host can read. */
+  readableByAll(plural: string): number;
+  /** True when this process has seen a record under the key. */
+  hasSeen(key: string): boolean;
+  /** A commit has happened: index its deadlines, announce what is to be announced. */
+  committed(activation: ActiveActor, record: ActorRecord | undefined, revision: number): void;
+  /** Performs one effect; never throws. */
+  perform(
+    activation: ActiveActor,
+    effect: Effect,
+    record: ActorRecord,
+    revision: number,
+  ): Promise<void> | undefined;
+  /** A message is given up on. */
+  dead(id: ActorId, mail: Mail, error: TroupeError): void;
+  quarantined(activation: ActiveActor, record: ActorRecord, mail: Mail, error: Error): void;
+}

@@ -1,0 +1,341 @@
+// An activation is one actor in the memory of one host. This file is the heart of Troupe; the rest of the
+// kernel serves it. One message at a time goes through five steps:
+//
+//   load     the record, if it is not in memory, from the stream's leader
+//   decide   purely: state and message give the state after and the effects it wants (decide.ts, step.ts)
+//   commit   by compare-and-set on the record's revision
+//   answer   the sender, so that an acknowledged change is a stored change
+//   perform  the effects, after the commit and never before
+//
+// Everything rests on the commit. Leases say who should own an actor, but they may be wrong for a moment: two
+// hosts may both hold an activation. Only one of them can win the compare-and-set. The loser learns it as
+// STALE_REVISION, forgets what it believed and loads again. So there is one writer, whoever believes to be
+// the owner, and since effects follow the commit, nobody ever hears of a decision that lost. A write whose
+// reply was lost is neither done nor undone to us: we forget too, load, and see in the record's `applied`
+// whether it was ours.
+//
+// There is no outbox. What a state wants from the world is asked for on entry and asked again by the state's
+// own named delay; and it is asked again here when an unsettled record is loaded, because the host that
+// committed it may have died before it performed. Every effect carries the record's revision as a fence, and
+// receivers refuse one lower than they have seen: what a deposed owner still sends is not obeyed.
+//
+// An exception from the machine is not an answer but a fault: the state is kept and supervision.ts judges.
+
+import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { checkObjectSize } from '../api/sizes.ts';
+import { RECONCILE } from '../dispatch/observation.ts';
+import { Reconciler } from '../dispatch/reconciler.ts';
+import { admissionOf } from '../registry/admission.ts';
+import { type ActorDefinition, type ActorLimits, tellable } from '../registry/definition.ts';
+import { type ActorRecord, present, stateOf } from '../store/record.ts';
+import type { ActivationHost } from './activation-host.ts';
+import { checkFormer, isPartOf } from './carried-out.ts';
+import { claimedFor } from './claims.ts';
+import { announcement, DEADLINE, type Decision, decide, type Given, type Loaded } from './decide.ts';
+import { Fences } from './fences.ts';
+import { HeldRecord } from './held-record.ts';
+import { type Mail, Mailbox } from './mailbox.ts';
+import { quarantined } from './quarantine.ts';
+import { moved, unstored } from './retry-errors.ts';
+import type { Stepper } from './step.ts';
+import { Supervision } from './supervision.ts';
+
+/** After a read of what is old, the next one comes so much later, and each further one after twice the time. */
+const OLD_READ_MS = 25;
+/** What is still old then is all there is: the compare-and-set tells. */
+const OLD_READS_MS = 1_000;
+
+export class Activation {
+  readonly id: ActorId;
+  readonly key: string;
+  readonly definition: ActorDefinition;
+  /** Monotonic time of the last message. */
+  usedAt: number;
+  /** Effects that have not come to an end. */
+  private underWay = 0;
+  private readonly stepper: Stepper;
+  private readonly host: ActivationHost;
+  private readonly mailbox: Mailbox;
+  private readonly supervision: Supervision;
+  private readonly fences = new Fences();
+  private readonly held: HeldRecord;
+  private reconciler: Reconciler | undefined;
+  private working = false;
+  private wasLoaded = false;
+  private closed = false;
+
+  constructor(
+    id: ActorId,
+    definition: ActorDefinition,
+    stepper: Stepper,
+    limits: ActorLimits,
+    host: ActivationHost,
+  ) {
+    this.id = id;
+    this.key = keyOf(id);
+    this.definition = definition;
+    this.stepper = stepper;
+    this.host = host;
+    this.held = new HeldRecord(id, this.key, definition, host);
+    this.mailbox = new Mailbox(limits.mailbox);
+    this.supervision = new Supervision(limits);
+    this.usedAt = host.world.clock.monotonic();
+  }
+
+  /** True when nothing waits and nothing is under way. */
+  get idle(): boolean {
+    return !this.working && this.mailbox.depth === 0 && this.underWay === 0;
+  }
+
+  /** True when the actor wants nothing from the world, as far as this host knows, or nothing of it is in memory. */
+  get settled(): boolean {
+    return this.held.now?.record.actor.settled ?? true;
+  }
+
+  /** An effect begins; the returned function says that it has ended. */
+  begin(): () => void {
+    this.underWay += 1;
+    return () => {
+      this.underWay -= 1;
+      if (this.idle) this.host.rested(this);
+    };
+  }
+
+  deliver(mail: Mail): void {
+    if (this.closed) {
+      mail.answer({ ok: false, error: moved(this.key) });
+      return;
+    }
+    this.usedAt = this.host.world.clock.monotonic();
+    if (this.mailbox.push(mail) && !this.working) void this.work();
+  }
+
+  /** The view has seen a revision of this record. A higher one than ours was written by somebody else. */
+  noticed(revision: number): void {
+    this.held.noticed(revision);
+    if (!this.working) this.held.forgetOld();
+  }
+
+  /** Ends the activation; what waits is answered with UNAVAILABLE, so that its senders ask the new owner. */
+  close(): void {
+    this.closed = true;
+    for (const mail of this.mailbox.empty()) mail.answer({ ok: false, error: moved(this.key) });
+  }
+
+  private async work(): Promise<void> {
+    this.working = true;
+    for (let mail = this.mailbox.shift(); mail; mail = this.mailbox.shift()) {
+      try {
+        await this.process(mail);
+      } catch (error) {
+        if (!(error instanceof TroupeError)) {
+          this.held.forget();
+          const fault = tellable(this.definition, error);
+          const fields = { key: this.key, event: mail.event.type, message: String(fault) };
+          this.host.world.trace.log('error', 'message failed', fields);
+        }
+        mail.answer({ ok: false, error: asTroupeError(error) });
+      }
+      this.held.forgetOld();
+    }
+    this.working = false;
+    if (this.idle) this.host.rested(this);
+  }
+
+  private async process(received: Mail): Promise<void> {
+    let removing: Decision | undefined;
+    const { held } = this;
+    let presumed = false;
+    let isUnsure = false;
+    for (let attempt = 1; ; attempt += 1) {
+      let mail = received;
+      this.checkWanted(mail);
+      if (!held.isKnown) {
+        presumed = attempt === 1 && this.isSurelyNew(mail);
+        if (!presumed) await this.load(attempt === 1);
+      }
+      if (held.now && isPartOf(held.now.record, mail)) return this.answerCommitted(mail, attempt > 1);
+      if (removing && !held.now) return this.answer(mail, removing);
+      if (held.isDeleted) await checkFormer(this.host.bucket, this.key, mail);
+      if (mail.uid !== undefined && mail.uid !== held.now?.record.object.metadata.uid) {
+        return mail.answer({ ok: true, value: { accepted: false } });
+      }
+      this.fences.check(mail, held.now?.record);
+      let decision: Decision;
+      try {
+        if (mail.event.type === RECONCILE) {
+          this.reconciler ??= new Reconciler(this, this.host);
+          mail = this.reconciler.observe(mail, held.now, this.host.world.clock.now());
+        }
+        const admitted = held.now ? undefined : await admissionOf(this.definition, mail, this.host);
+        decision = this.decide(mail, { admitted });
+        if (decision.object)
+          this.definition.checkLimits?.(held.now?.record.object, decision.object, this.host);
+        const claimed = await claimedFor(this, mail, decision, held.now, this.host);
+        if (claimed) decision = this.decide(mail, { admitted, claimed }, decision);
+      } catch (error) {
+        if (presumed) held.forget();
+        if (error instanceof TroupeError) throw error;
+        if (await this.judge(mail, tellable(this.definition, error))) continue;
+        return;
+      }
+      if (!decision.record) {
+        // What was presumed and not put to the test of the compare-and-set is nothing to go on from.
+        if (presumed) held.forget();
+        return this.answerUnchanged(mail, decision);
+      }
+      removing = decision.remove ? decision : undefined;
+      try {
+        return this.follow(mail, decision, await this.commit(decision));
+      } catch (error) {
+        held.forget();
+        // One that is gone when it is read again was deleted by this request, or by another at that moment.
+        if (mail.event.type === 'object.delete' && hasCode(error, 'UNSURE')) removing = decision;
+        isUnsure ||= hasCode(error, 'UNSURE');
+        const again = hasCode(error, 'STALE_REVISION', 'UNSURE');
+        if (!again) throw error;
+        if (attempt >= this.host.limits.commitAttempts) throw unstored(this.key, error, isUnsure);
+      }
+    }
+  }
+
+  /**
+   * A creation of what nobody has seen needs no reading first: the compare-and-set tells if that was wrong. One that
+   * claims something does, since what it claimed for nothing would have to be swept up.
+   */
+  private isSurelyNew({ event }: Mail): boolean {
+    const { definition, host } = this;
+    if (event.type !== 'object.create' || definition.claim || host.hasSeen(this.key)) return false;
+    this.held.presumeAbsent();
+    return true;
+  }
+
+  /** Throws when the message should not be decided on here, or no more. */
+  private checkWanted(mail: Mail): void {
+    if (this.closed || !this.host.owns(this.id)) throw moved(this.key);
+    if (mail.untilMs !== undefined && mail.untilMs < this.host.world.clock.monotonic()) {
+      throw new TroupeError('TIMEOUT', `nobody waits any more for the answer of "${this.key}"`);
+    }
+  }
+
+  /** `former`: decided without what has been claimed since, for an object with the same uid. */
+  private decide(mail: Mail, given: Given, former?: Decision): Decision {
+    const { bus, clock, random } = this.host.world;
+    const { id, definition, stepper } = this;
+    const newUid = () => former?.record?.object.metadata.uid ?? random.uuid();
+    const decision = decide(mail, this.held.now, {
+      id,
+      definition,
+      stepper,
+      ...given,
+      newUid,
+      nowMs: clock.now(),
+    });
+    if (decision.object && mail.event.type !== 'object.delete') {
+      checkObjectSize(id, this.held.now?.record.object, decision.object, bus.maxPayloadBytes);
+    }
+    return decision;
+  }
+
+  /** Reads the record; an unsettled one is asked what it wants, since its last host may have died on the way. */
+  private async load(resume: boolean): Promise<void> {
+    let revision = await this.held.load();
+    // A leader that was deposed, or has only just been chosen, may not have all yet: it would be said that something is
+    // not there which was acknowledged.
+    for (let pauseMs = OLD_READ_MS; this.held.isOld && pauseMs < OLD_READS_MS; pauseMs *= 2) {
+      await this.host.world.clock.sleep(pauseMs);
+      revision = await this.held.load();
+    }
+    const record = this.held.now?.record;
+    this.host.committed(this, record, revision);
+    if (!record) return;
+    const isAsked = !this.wasLoaded && !this.host.asksAgain(this.id);
+    this.wasLoaded = true;
+    if (resume && !isAsked) this.resumeEffects(record, revision);
+  }
+
+  private async commit(decision: Decision): Promise<number> {
+    // Reading takes its time: this host may have been paused meanwhile.
+    if (this.closed || !this.host.owns(this.id)) throw moved(this.key);
+    return decision.remove ? this.held.remove() : this.held.store(decision.record!);
+  }
+
+  private follow(mail: Mail, decision: Decision, revision: number): void {
+    const record = decision.record!;
+    this.held.follow(decision.remove ? undefined : record, revision);
+    if (decision.remove) this.fences.clear();
+    this.host.committed(this, this.held.now?.record, revision);
+    this.answer(mail, decision, revision);
+    // Both come after the commit. The sender waits and the world does not, so the answer leaves first; the
+    // effects follow in the same turn, before the next message is looked at.
+    const effects = decision.fact ? [announcement(decision.fact), ...decision.effects] : decision.effects;
+    if (effects.length === 0) return;
+    queueMicrotask(() => this.perform(effects, { record, revision }, true));
+  }
+
+  private perform(effects: Decision['effects'], { record, revision }: Loaded, isCommitted: boolean): void {
+    for (const effect of effects) {
+      const work = this.host.perform(this, effect, record, revision);
+      this.reconciler?.track(effect, work, isCommitted);
+    }
+  }
+
+  private answer(mail: Mail, decision: Decision, revision = this.held.now?.revision ?? 0): void {
+    const value = decision.object ? present(decision.object, revision) : decision.value;
+    mail.answer({ ok: true, value, headers: decision.headers });
+  }
+
+  private answerUnchanged(mail: Mail, decision: Decision): void {
+    const { now } = this.held;
+    // A deadline that is not due, or no longer there: the index was wrong.
+    if (now && mail.event.type === DEADLINE) this.host.committed(this, now.record, now.revision);
+    if (now) this.perform(decision.effects, now, false);
+    this.answer(mail, decision);
+  }
+
+  /** The message is stored already: it came twice, or the reply to our write was lost. */
+  private answerCommitted(mail: Mail, replyWasLost: boolean): void {
+    const { record, revision } = this.held.now!;
+    if (replyWasLost) this.resumeEffects(record, revision);
+    const result = mail.event.type === 'object.create' ? 'created' : 'configured';
+    const value =
+      this.definition.isHosted || mail.event.type.startsWith('object.')
+        ? present(record.object, revision)
+        : (this.definition.answer?.(mail.event, record, record.actor.context) ?? { accepted: true });
+    mail.answer({ ok: true, value, headers: { [HEADER.result]: result } });
+  }
+
+  private resumeEffects(record: ActorRecord, revision: number): void {
+    if (record.actor.settled || record.actor.quarantine) return;
+    this.perform(this.stepper.resume(stateOf(record)).effects, { record, revision }, true);
+  }
+
+  /** Returns true when the message is to be tried again. */
+  private async judge(mail: Mail, error: Error): Promise<boolean> {
+    const { world } = this.host;
+    const verdict = this.supervision.failed(world.clock.monotonic());
+    const fields = { key: this.key, event: mail.event.type, message: error.message, verdict: verdict.type };
+    world.trace.log('error', 'step failed', fields);
+    if (verdict.type === 'retry') {
+      await world.clock.sleep(verdict.delayMs);
+      this.held.forget();
+      return true;
+    }
+    this.supervision.forgive();
+    const fault = new TroupeError('QUARANTINED', `${mail.event.type}: ${error.message}`, { cause: error });
+    if (this.held.now) await this.quarantine(mail, error);
+    this.host.dead(this.id, mail, fault);
+    mail.answer({ ok: false, error: fault });
+    return false;
+  }
+
+  private async quarantine(mail: Mail, error: Error): Promise<void> {
+    const record = quarantined(this.held.now!.record, mail, error.message, this.host.world.clock.now());
+    const written = await this.held.store(record);
+    this.held.follow(record, written);
+    this.host.committed(this, record, written);
+    this.host.quarantined(this, record, mail, error);
+  }
+}

@@ -1,0 +1,39 @@
+// Which requests have been carried out already: those in the record, and those on objects of this name that have been
+// deleted, as far back as the bucket keeps what was stored of them. Without it a request that comes again would undo a
+// later one, or make anew what was deleted, whichever host it comes to.
+import type { Bucket, Entry } from '../../../messaging/ports.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { type ActorRecord, decodeRecord } from '../store/record.ts';
+import type { Mail } from './mailbox.ts';
+
+/** Events that make an object where there is none. */
+const CREATIONS: ReadonlySet<string> = new Set(['object.create', 'object.apply']);
+
+/** True when the message is part of the record. */
+export function isPartOf({ actor: { applied, requests = [] } }: ActorRecord, { id }: Mail): boolean {
+  return applied === id || requests.includes(id);
+}
+
+/** For a key whose object was deleted. Throws CONFLICT when the message would make anew what it has made before. */
+export async function checkFormer(bucket: Bucket, key: string, { event, id }: Mail): Promise<void> {
+  if (!CREATIONS.has(event.type)) return;
+  const former = await bucket.history(key);
+  if (!former.some((entry) => hasHeard(entry, id))) return;
+  throw new TroupeError('CONFLICT', `"${key}" was created by this very request, and deleted since`);
+}
+
+function hasHeard({ key, operation, value }: Entry, id: string): boolean {
+  // Hardly ever is it there, and to look for its text takes far less than to read the record.
+  if (operation !== 'put' || !bytesOf(value).includes(JSON.stringify(id))) return false;
+  try {
+    const { createdBy, requests = [] } = decodeRecord(value, key).actor;
+    return createdBy === id || requests.includes(id);
+  } catch {
+    // Anybody can write into the bucket: what is no record has heard nothing.
+    return false;
+  }
+}
+
+function bytesOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
+  return Buffer.from(buffer, byteOffset, length);
+}

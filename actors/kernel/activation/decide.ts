@@ -1,0 +1,322 @@
+// The decision on one message, from the record before to the record after: verbs of the API, deadlines, and the kind's
+// own events, all through one door. Pure but for the stepper it is handed; throws operating errors for the sender and
+// lets the machine's own exceptions through for supervision.
+
+import type { AnyEventObject } from 'xstate';
+import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
+import type { ActorId } from '../../../messaging/identity.ts';
+import type { Headers } from '../../../messaging/ports.ts';
+import { deleteOptionsOf, isDryRun } from '../../../messaging/verb-options.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { inVersion } from '../../../schemas/kind.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
+import { timestamp } from '../../../schemas/time.ts';
+import { VERBS, type Verb, type VerbRequest } from '../api/verb-request.ts';
+import { notFound, performVerb, type VerbOutcome } from '../api/verbs.ts';
+import { RECONCILE } from '../dispatch/observation.ts';
+import type { Admitted } from '../registry/admission.ts';
+import type { ActorDefinition } from '../registry/definition.ts';
+import { type ActorRecord, type ActorState, fencesAfter, requestsAfter, stateOf } from '../store/record.ts';
+import { deadlinesHere, isAhead } from '../timers/set-clocks.ts';
+import type { Mail } from './mailbox.ts';
+import type { Effect, State, Step, Stepper } from './step.ts';
+
+export interface Loaded {
+  readonly record: ActorRecord;
+  readonly revision: number;
+}
+
+export interface Decision {
+  /** The record to store; undefined when the message changed nothing. */
+  readonly record: ActorRecord | undefined;
+  /** The record is to be deleted instead of stored. */
+  readonly remove: boolean;
+  readonly effects: readonly Effect[];
+  /** The object to answer with, when the sender asked for one. */
+  readonly object: KubeObject | undefined;
+  readonly value: unknown;
+  readonly headers?: Headers;
+  /** What the kernel itself announces: what the API did to the object. */
+  readonly fact?: 'created' | 'changed' | 'deleting' | 'deleted';
+}
+
+/** What was found out for a message before it is decided on. */
+export interface Given {
+  /** Fields that other objects give a new one. */
+  readonly admitted?: Admitted;
+  /** Fields that say what was claimed for the object. */
+  readonly claimed?: Admitted;
+}
+
+export interface DecideContext extends Given {
+  readonly id: ActorId;
+  readonly definition: ActorDefinition;
+  readonly stepper: Stepper;
+  readonly nowMs: number;
+  readonly newUid: () => string;
+}
+
+/** The event that makes a sleeping actor ask again for what its state wants. */
+export const WAKE = 'record.loaded';
+
+/** The kernel's own event: a stored deadline has come. */
+export const DEADLINE = 'kernel.deadline';
+
+/** The kernel's own event: an effect threw. Machines hear it as it is. */
+export const EFFECT_FAILED = 'effect.failed';
+/** The kernel's own event: an actor owned by this one is held. Machines hear it as it is. */
+export const CHILD_QUARANTINED = 'child.quarantined';
+
+const KERNEL_EVENTS: ReadonlySet<string> = new Set([EFFECT_FAILED, CHILD_QUARANTINED]);
+
+/** Characters of warnings that an answer carries, as in Kubernetes. */
+const MAX_WARNINGS_LENGTH = 4_096;
+
+const FACTS = {
+  'object.created': 'created',
+  'object.changed': 'changed',
+  'object.statusChanged': 'changed',
+  'object.deleted': 'deleting',
+} as const;
+
+/** The kernel's own effect: a fact is announced. */
+export function announcement(fact: string): Effect {
+  return { type: 'announce', params: { fact } };
+}
+
+const VERB_EVENTS: ReadonlyMap<string, Verb> = new Map(VERBS.map((verb) => [`object.${verb}`, verb]));
+
+export function isVerb(event: AnyEventObject): boolean {
+  return VERB_EVENTS.has(event.type);
+}
+
+export function decide(mail: Mail, loaded: Loaded | undefined, context: DecideContext): Decision {
+  const verb = VERB_EVENTS.get(mail.event.type);
+  if (verb) return decideVerb(verb, mail, loaded, context);
+  if (mail.event.type === RECONCILE) return nothing(undefined);
+  if (!loaded) {
+    const { absent } = context.definition;
+    if (!absent) throw notFound(context.id);
+    return { record: undefined, remove: false, effects: [], object: undefined, value: absent(mail.event) };
+  }
+  const held = loaded.record.actor.quarantine;
+  if (held) throw new TroupeError('QUARANTINED', `the actor is held since ${held.since}: ${held.message}`);
+  if (mail.event.type === WAKE) return nothing(undefined);
+  if (mail.event.type === DEADLINE) return decideDeadline(mail, loaded, context);
+  const { isHosted } = context.definition;
+  if (mail.isObserved && mail.event.digest && mail.event.digest === loaded.record.actor.observed)
+    return nothing(undefined);
+  // Only the result of the actor's own effect names a uid.
+  const internal =
+    mail.isObserved || (isHosted && mail.uid !== undefined) || KERNEL_EVENTS.has(mail.event.type);
+  const event = internal ? mail.event : context.definition.decodeEvent(mail.event);
+  const state = stateOf(loaded.record);
+  const step = context.stepper.step(state, { ...event, at: context.nowMs });
+  if (isHosted) return userDecision(loaded.record, step, mail, context);
+  if (mail.isObserved && isSameState(state, step)) return { ...nothing(undefined), effects: step.effects };
+  const value = context.definition.answer?.(event, loaded.record, step.context) ?? { accepted: step.changed };
+  if (!step.changed) return nothing(value);
+  return { ...settle(loaded.record, step, mail, context), object: undefined, value };
+}
+
+/** A user's actor answers each event with its object. */
+function userDecision(before: ActorRecord, step: Step, mail: Mail, context: DecideContext): Decision {
+  if (step.changed)
+    return { ...settle(before, step, mail, context), headers: { [HEADER.result]: 'configured' } };
+  if (mail.options?.mustHandle) {
+    const { kind, metadata } = before.object;
+    throw new TroupeError(
+      'CONFLICT',
+      `${kind} "${metadata.name}" does not handle "${mail.event.type}" in state ${JSON.stringify(step.value)}`,
+    );
+  }
+  return { ...nothing(undefined), object: before.object, headers: { [HEADER.result]: 'unchanged' } };
+}
+
+/** A commit triggers the next reconcile, so a reconcile that changes nothing must not commit. */
+function isSameState(before: State, step: Step): boolean {
+  if (step.arm.size > 0) return false;
+  return !step.changed || (sameJson(before.value, step.value) && sameJson(before.context, step.context));
+}
+
+function nothing(value: unknown): Decision {
+  return { record: undefined, remove: false, effects: [], object: undefined, value };
+}
+
+function decideVerb(verb: Verb, mail: Mail, loaded: Loaded | undefined, context: DecideContext): Decision {
+  if (verb === 'create' && loaded?.record.actor.createdBy === mail.id) {
+    return { ...nothing(undefined), object: loaded.record.object };
+  }
+  const dryRun = isDryRun(verb === 'delete' ? deleteOptionsOf(mail.event.body, mail.options) : mail.options);
+  const outcome = outcomeOf(verb, mail, loaded, context);
+  const headers: Record<string, string> = { [HEADER.result]: outcome.result };
+  if (outcome.warnings.length > 0) headers[HEADER.warning] = JSON.stringify(fewOf(outcome.warnings));
+  const { claimed } = context;
+  const object = claimed
+    ? { ...outcome.object, spec: { ...outcome.object.spec, ...claimed } }
+    : outcome.object;
+  if (dryRun) return { ...nothing(undefined), object, headers };
+  const isEnding = object.metadata.deletionTimestamp !== undefined;
+  if (loaded?.record.actor.quarantine && isEnding && (verb === 'delete' || outcome.event)) {
+    return { ...end(object, loaded.record, mail), headers };
+  }
+  if (outcome.event === undefined) return { ...nothing(undefined), object, headers };
+  const settled =
+    outcome.event === 'object.created'
+      ? begin(object, mail, context)
+      : hear(object, outcome.event, loaded!.record, mail, context);
+  return { ...settled, headers, fact: settled.remove ? 'deleted' : FACTS[outcome.event] };
+}
+
+/** A held actor's machine cannot be trusted to end it, and only finalizers may keep an object from being deleted. */
+function end(object: KubeObject, before: ActorRecord, mail: Mail): Decision {
+  const remove = (object.metadata.finalizers?.length ?? 0) === 0;
+  const actor = { ...before.actor, applied: mail.id, ...remembered(before.actor, mail) };
+  const fact = remove ? 'deleted' : 'deleting';
+  return { ...nothing(undefined), record: { object, actor }, remove, object, fact };
+}
+
+/** What a request does to the object. A request that trips it is refused: only the machine's faults are the actor's. */
+function outcomeOf(verb: Verb, mail: Mail, loaded: Loaded | undefined, context: DecideContext): VerbOutcome {
+  const stored = context.definition.kind;
+  const kind = stored.versions?.find(({ apiVersion }) => apiVersion === mail.options?.version) ?? stored;
+  try {
+    const outcome = performVerb(
+      { verb, body: mail.event.body, options: (mail.options ?? {}) as VerbRequest['options'] },
+      {
+        id: context.id,
+        definition: kind === stored ? context.definition : { ...context.definition, kind },
+        current: loaded && { object: inVersion(loaded.record.object, kind), revision: loaded.revision },
+        now: timestamp(context.nowMs),
+        nowMs: context.nowMs,
+        uid: loaded ? '' : context.newUid(),
+        admitted: context.admitted,
+      },
+    );
+    return { ...outcome, object: inVersion(outcome.object, stored) };
+  } catch (error) {
+    throw asTroupeError(error);
+  }
+}
+
+/** As many warnings as a header should carry. */
+function fewOf(warnings: readonly string[]): readonly string[] {
+  let length = 0;
+  const few = warnings.filter((text) => {
+    length += text.length;
+    return length <= MAX_WARNINGS_LENGTH;
+  });
+  const left = warnings.length - few.length;
+  return left === 0 ? few : [...few, `and ${left} more`];
+}
+
+function begin(object: KubeObject, mail: Mail, context: DecideContext): Decision {
+  const first = context.stepper.start({ object });
+  if (!context.stepper.hears('object.created')) return settle(undefined, first, mail, context);
+  const step = context.stepper.step(first, { type: 'object.created', at: context.nowMs });
+  const joined = step.changed ? join(first, step) : first;
+  return settle(undefined, joined, mail, context);
+}
+
+/** Two steps of one decision as one: nobody sees what lies between. */
+function join(first: Step, second: Step): Step {
+  const arm = new Map(first.arm);
+  for (const id of second.disarm) arm.delete(id);
+  for (const [id, delay] of second.arm) arm.set(id, delay);
+  return { ...second, changed: true, effects: [...first.effects, ...second.effects], arm };
+}
+
+function hear(
+  object: KubeObject,
+  type: string,
+  before: ActorRecord,
+  mail: Mail,
+  context: DecideContext,
+): Decision {
+  const state = stateOf({ ...before, object });
+  const step = context.stepper.step(state, { type, at: context.nowMs });
+  if (!before.actor.quarantine) return settle(before, { ...step, changed: true }, mail, context);
+  // Released: its deadlines were dropped when it was held, and what its state wants was not asked for since.
+  return settle(before, join(context.stepper.resume(step), step), mail, context);
+}
+
+function decideDeadline(mail: Mail, loaded: Loaded, context: DecideContext): Decision {
+  const { actor, object } = loaded.record;
+  if (isAhead(actor.storedAt, context.nowMs)) {
+    // Nothing is due before the times are those of the clock here.
+    const deadlines = deadlinesHere(actor, context.nowMs);
+    const here = { ...actor, deadlines, storedAt: context.nowMs, applied: mail.id };
+    return { ...nothing({ accepted: true }), record: { object, actor: here } };
+  }
+  const { deadlines } = actor;
+  const id = String(mail.event.deadline);
+  const at = Object.hasOwn(deadlines, id) ? deadlines[id] : undefined;
+  if (at === undefined || at > context.nowMs) return nothing({ accepted: false });
+  const { [id]: _fired, ...rest } = deadlines;
+  const before = { object, actor: { ...actor, deadlines: rest } };
+  const step = context.stepper.step(stateOf(before), { type: id, at: context.nowMs });
+  return {
+    ...settle(before, { ...step, changed: true }, mail, context),
+    object: undefined,
+    value: { accepted: true },
+  };
+}
+
+/** The record after a step: context, deadlines as absolute times, and the status worked out anew. */
+function settle(before: ActorRecord | undefined, step: Step, mail: Mail, context: DecideContext): Decision {
+  const { object: given, ...own } = step.context as { object: KubeObject } & Record<string, unknown>;
+  const deadlines = { ...(before && deadlinesHere(before.actor, context.nowMs)) };
+  for (const id of step.disarm) delete deadlines[id];
+  for (const [id, delayMs] of step.arm) deadlines[id] = context.nowMs + delayMs;
+  const status = context.definition.status?.({ value: step.value, context: step.context }) ?? given.status;
+  const object = status === undefined ? given : { ...given, status };
+  const finalizers = object.metadata.finalizers?.length ?? 0;
+  const { isHosted } = context.definition;
+  const record: ActorRecord = {
+    object,
+    actor: {
+      value: step.value,
+      context: own,
+      deadlines,
+      ...(Object.keys(deadlines).length > 0 && { storedAt: context.nowMs }),
+      settled: step.settled,
+      ...(isHosted && userState(before, step, mail)),
+      createdBy: before?.actor.createdBy ?? mail.id,
+      applied: mail.id,
+      ...remembered(before?.actor, mail, isHosted && mail.from !== undefined && !mail.isObserved),
+    },
+  };
+  // A user's object outlives a final state, and needs none to be deleted.
+  const isDeleted = object.metadata.deletionTimestamp !== undefined;
+  const isOver = isHosted ? isDeleted && (step.done || !record.actor.isCleaningUp) : step.done;
+  const remove = isOver && finalizers === 0 && before !== undefined;
+  const fact = remove ? 'deleted' : undefined;
+  return { record, remove, fact, effects: step.effects, object, value: undefined };
+}
+
+function userState(
+  before: ActorRecord | undefined,
+  step: Step,
+  { event, isObserved }: Mail,
+): Partial<ActorState> {
+  const isSame = sameJson(before?.actor.value, step.value);
+  const observed = isObserved ? event.digest : isSame ? before?.actor.observed : undefined;
+  return {
+    observed,
+    isCleaningUp: (event.type === 'object.delete' && !isSame) || before?.actor.isCleaningUp,
+  };
+}
+
+/** What a record keeps of the messages it came from, so that late and repeated ones are known. */
+function remembered(
+  before: ActorState | undefined,
+  mail: Mail,
+  isRequest = false,
+): Pick<ActorState, 'requests' | 'fences'> {
+  const { from, fence } = mail;
+  const requests = isVerb(mail.event) || isRequest ? requestsAfter(before, mail.id) : before?.requests;
+  const isFenced = from !== undefined && fence !== undefined;
+  const fences = isFenced ? fencesAfter(before, from, fence) : before?.fences;
+  return { ...(requests && { requests }), ...(fences && { fences }) };
+}

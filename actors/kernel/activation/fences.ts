@@ -1,0 +1,30 @@
+// The highest revision that each sender has spoken from: one that speaks from a lower one has been deposed meanwhile,
+// and is refused. Remembered in the record as long as that lives, and here for senders whose messages changed nothing.
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { ActorRecord } from '../store/record.ts';
+import type { Mail } from './mailbox.ts';
+
+/** Senders remembered beside those in the record; the one longest silent is forgotten first. */
+const REMEMBERED = 256;
+
+export class Fences {
+  private readonly seen = new Map<string, number>();
+
+  clear(): void {
+    this.seen.clear();
+  }
+
+  /** Errors: `STALE_FENCE`. */
+  check({ from, fence }: Mail, record: ActorRecord | undefined): void {
+    if (from === undefined || fence === undefined) return;
+    const { fences = {} } = record?.actor ?? {};
+    const stored = Object.hasOwn(fences, from) ? fences[from]! : 0;
+    const seen = Math.max(this.seen.get(from) ?? 0, stored);
+    if (fence < seen) {
+      throw new TroupeError('STALE_FENCE', `"${from}" speaks from revision ${fence}, after ${seen}`);
+    }
+    this.seen.delete(from);
+    this.seen.set(from, fence);
+    if (this.seen.size > REMEMBERED) this.seen.delete(this.seen.keys().next().value!);
+  }
+}

@@ -1,0 +1,70 @@
+// The messages waiting for one actor: first in, first out, bounded. A full mailbox refuses; it never grows.
+import type { AnyEventObject } from 'xstate';
+import type { Headers } from '../../../messaging/ports.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+
+/** What the sender is told, once, after the commit. */
+export type Answer =
+  | { readonly ok: true; readonly value: unknown; readonly headers?: Headers }
+  | { readonly ok: false; readonly error: TroupeError };
+
+export interface Mail {
+  readonly event: AnyEventObject;
+  /** Identifies the message; a repetition carries the same. */
+  readonly id: string;
+  readonly from?: string;
+  /** The sender's revision; one lower than seen from this sender is refused. */
+  readonly fence?: number;
+  /** The object it is about, of all that have had this name; for any when left out. */
+  readonly uid?: string;
+  /** When nobody waits for the answer any more, by this host's monotonic clock. */
+  readonly untilMs?: number;
+  readonly options?: Readonly<Record<string, unknown>>;
+  /** Its size on the bus. Absent for mail from this host, which bounds the bytes of API requests itself. */
+  readonly sizeBytes?: number;
+  /** The event comes from the kind's own `observe`, not from the wire. */
+  readonly isObserved?: boolean;
+  answer(answer: Answer): void;
+}
+
+const MAX_BYTES = 16 * 1024 * 1024;
+
+export class Mailbox {
+  private readonly limit: number;
+  private waiting: Mail[] = [];
+  private bytes = 0;
+
+  constructor(limit: number) {
+    this.limit = limit;
+  }
+
+  get depth(): number {
+    return this.waiting.length;
+  }
+
+  /** Takes the mail in, or answers it with TOO_MANY_REQUESTS. */
+  push(mail: Mail): boolean {
+    if (this.waiting.length >= this.limit || this.bytes + (mail.sizeBytes ?? 0) > MAX_BYTES) {
+      const message = `the mailbox is full (${this.depth} messages wait)`;
+      mail.answer({ ok: false, error: new TroupeError('TOO_MANY_REQUESTS', message) });
+      return false;
+    }
+    this.waiting.push(mail);
+    this.bytes += mail.sizeBytes ?? 0;
+    return true;
+  }
+
+  shift(): Mail | undefined {
+    const mail = this.waiting.shift();
+    this.bytes -= mail?.sizeBytes ?? 0;
+    return mail;
+  }
+
+  /** Takes out all that wait, in order. */
+  empty(): Mail[] {
+    const all = this.waiting;
+    this.waiting = [];
+    this.bytes = 0;
+    return all;
+  }
+}

@@ -1,0 +1,27 @@
+// The record of a quarantined actor.
+import { timestamp } from '../../../schemas/time.ts';
+import type { ActorRecord } from '../store/record.ts';
+import type { Mail } from './mailbox.ts';
+
+/** The record of an actor that is held: state kept, the reason beside it and among the object's conditions. */
+export function quarantined(record: ActorRecord, mail: Mail, message: string, nowMs: number): ActorRecord {
+  const since = timestamp(nowMs);
+  const status = (record.object.status ?? {}) as { conditions?: { type: string }[] };
+  const condition = {
+    type: 'Quarantined',
+    status: 'True',
+    reason: 'StepFailed',
+    message: `${mail.event.type}: ${message}`,
+    lastTransitionTime: since,
+  };
+  const conditions = [...(status.conditions ?? []).filter(({ type }) => type !== 'Quarantined'), condition];
+  return {
+    object: { ...record.object, status: { ...status, conditions } },
+    actor: {
+      ...record.actor,
+      deadlines: {},
+      applied: mail.id,
+      quarantine: { since, event: mail.event.type, message },
+    },
+  };
+}

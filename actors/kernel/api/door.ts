@@ -1,0 +1,240 @@
+// The public door: the API's verbs as a NATS micro service, JSON in and JSON out. Any host serves any request: writes
+// go to the actor's mailbox, reads where reads.ts looks, streams to the node that runs the pod. It keeps no state of
+// its own.
+
+import { sharedEnding } from '../../../messaging/ending.ts';
+import {
+  asTroupeError,
+  decode,
+  encode,
+  errorHeaders,
+  HEADER,
+  respondError,
+  statusOf,
+} from '../../../messaging/envelope.ts';
+import type { Bucket, Headers, Message, Subscription } from '../../../messaging/ports.ts';
+import { type ApiAddress, parseApi } from '../../../messaging/subjects.ts';
+import { checkedOptions } from '../../../messaging/verb-options.ts';
+import { definitionKind } from '../../../schemas/custom/definition.ts';
+import { DISCOVERY } from '../../../schemas/discovery.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { inVersion } from '../../../schemas/kind.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { VERSION } from '../../../schemas/version.ts';
+import { writeNodeEvent } from '../events/node-events.ts';
+import type { VerbHost } from '../registry/definition.ts';
+import { discover, servedKind, unknownKind } from '../registry/discovery.ts';
+import type { Registry } from '../registry/registry.ts';
+import { criteriaOf } from './listing.ts';
+import type { NodeRules } from './node-rules.ts';
+import { Reads, type Reply } from './reads.ts';
+import { apiOptionsOf, idOf, numberOf, type Options } from './requests.ts';
+import { checkKindSize } from './sizes.ts';
+import { streamOrder } from './streams.ts';
+import { usageReply } from './usage.ts';
+import { VERBS } from './verb-request.ts';
+import { checkDepth } from './verbs.ts';
+import { EVENT_VERBS, write } from './writes.ts';
+
+export interface DoorOptions {
+  readonly host: VerbHost & { readonly registry: Registry };
+  readonly events: Bucket;
+  /** Without them nodes are not served. */
+  readonly nodeRules?: NodeRules;
+}
+
+const READS = ['get', 'list', 'watch', 'usage', 'logs', 'exec', 'attach', 'portforward'] as const;
+/** Verbs that may be about many objects. */
+const MANY = new Set(['list', 'watch', 'usage']);
+/** Requests up to this size are served while large ones are refused, so that nodes and reads keep working. */
+const SMALL_REQUEST_BYTES = 16 * 1024;
+
+export class Door {
+  private readonly options: DoorOptions;
+  /** Verbs that only some kinds have. */
+  private readonly own: ReadonlySet<string>;
+  private readonly closing = sharedEnding();
+  private readonly reads: Reads;
+  private service: Subscription | undefined;
+  /** Requests that have not been answered; streams are not among them. */
+  private readonly underWay = new Set<Promise<void>>();
+  private requestBytes = 0;
+
+  constructor(options: DoorOptions) {
+    this.options = options;
+    this.reads = new Reads(options.host, options.events);
+    this.own = new Set(options.host.registry.all.flatMap(({ verbs = {} }) => Object.keys(verbs)));
+  }
+
+  async open(): Promise<void> {
+    const { host } = this.options;
+    const verbs = [...VERBS, ...READS, ...this.own, ...EVENT_VERBS];
+    this.service = await host.world.bus.serve(
+      {
+        name: `troupe-${host.cluster}`,
+        version: VERSION,
+        description: `The API of Troupe cluster ${host.cluster}`,
+        metadata: { cluster: host.cluster, host: host.name },
+        endpoints: [
+          ...verbs.map((verb) => ({
+            name: verb,
+            subject: host.subjects.apiVerb(verb),
+            metadata: { form: host.subjects.apiVerb(verb).replace('*.*.*', '<plural>.<namespace>.<name>') },
+          })),
+          ...(this.options.nodeRules ? [{ name: 'from-nodes', subject: host.subjects.fromNodes.api }] : []),
+        ],
+      },
+      (message) => this.begin(message),
+    );
+  }
+
+  /** Takes nothing new; resolves when every request that came has been answered. Watches and lists end with `close`. */
+  async drain(): Promise<void> {
+    await this.service?.drain();
+    while (this.underWay.size > 0) await Promise.all(this.underWay);
+  }
+
+  close(): void {
+    this.service?.unsubscribe();
+    this.closing.abort();
+    this.reads.close();
+  }
+
+  private begin(message: Message): void {
+    const bytes = message.data.length;
+    const limit = this.options.host.limits.requestBytes * (bytes > SMALL_REQUEST_BYTES ? 1 : 2);
+    if (this.requestBytes + bytes > limit) {
+      const text = `the host is working on ${this.requestBytes} bytes of requests; try again later`;
+      this.refuse(message, new TroupeError('TOO_MANY_REQUESTS', text, { details: { retryAfterSeconds: 1 } }));
+      return;
+    }
+    this.requestBytes += bytes;
+    const answered = this.receive(message).finally(() => {
+      this.requestBytes -= bytes;
+      this.underWay.delete(answered);
+    });
+    if (!isStreamed(message.subject)) this.underWay.add(answered);
+  }
+
+  private async receive(message: Message): Promise<void> {
+    try {
+      const address = parseApi(message.subject);
+      const reply = await this.answer(address, message);
+      if (reply) message.respond(encode(reply.value), reply.headers);
+    } catch (error) {
+      const fault = asTroupeError(error);
+      if (fault.code === 'INTERNAL') {
+        const fields = { subject: message.subject, message: fault.message };
+        this.options.host.world.trace.log('error', 'request failed', fields);
+      }
+      this.refuse(message, fault);
+    }
+  }
+
+  /** Never throws: nobody stands behind it who could hear. */
+  private refuse(message: Message, fault: TroupeError): void {
+    try {
+      if (isStreamed(message.subject)) message.respond(new Uint8Array(), endOf(fault));
+      else respondError(message, fault);
+    } catch (error) {
+      const fields = { subject: message.subject, message: String(error) };
+      this.options.host.world.trace.log('warn', 'answer not sent', fields);
+    }
+  }
+
+  private async answer(given: ApiAddress, message: Message): Promise<Reply | undefined> {
+    const { host } = this.options;
+    // The view may not show a new CustomResourceDefinition yet.
+    if (!servedKind(host.registry, given.plural)) await this.reads.caughtUp(definitionKind, 0);
+    if (given.plural === DISCOVERY && given.verb === 'get' && given.node === undefined) {
+      return { value: discover(host.registry, given.name) };
+    }
+    const kind = this.kindOf(given);
+    const address = { ...given, plural: kind.plural };
+    const options = apiOptionsOf(address.verb, message);
+    const { node } = address;
+    if (node !== undefined) {
+      const epoch = numberOf(message.headers[HEADER.epoch]);
+      const asked = { ...address, options, body: decode(message.data), epoch };
+      await this.options.nodeRules!.mayAsk(node, asked);
+      if (kind.plural === 'events' && address.verb !== 'get') {
+        checkedOptions('events', options);
+        checkKindSize(address, message.data.length);
+        return { value: await writeNodeEvent(this.options.events, node, asked) };
+      }
+    }
+    switch (address.verb) {
+      case 'get': {
+        const reply = await this.reads.get(address, options);
+        return { ...reply, value: inVersion(reply.value as KubeObject, kind) };
+      }
+      case 'list':
+        return this.reads.list(kind, criteriaOf(kind, address.namespace, options), options);
+      case 'watch': {
+        const given = { message, signal: this.closing.signal };
+        await this.reads.watch(kind, criteriaOf(kind, address.namespace, options), options, given);
+        return undefined;
+      }
+      case 'logs':
+      case 'exec':
+      case 'attach':
+      case 'portforward':
+        await this.stream(address, message);
+        return undefined;
+      case 'usage':
+        return usageReply(this.options.host, kind, address, options);
+      default:
+        if (this.own.has(address.verb)) return this.performOwn(address, message, options);
+        await write(host, { kind, address, message, options });
+        return undefined;
+    }
+  }
+
+  private kindOf({ plural, namespace, name, verb }: ApiAddress): Kind {
+    const kind = servedKind(this.options.host.registry, plural);
+    if (!kind) throw unknownKind(plural);
+    if (!kind.namespaced && namespace !== '') {
+      throw new TroupeError('BAD_REQUEST', `${plural} are not namespaced: the namespace must be "_"`);
+    }
+    const one = !MANY.has(verb);
+    if (one && kind.namespaced && namespace === '') {
+      throw new TroupeError(
+        'BAD_REQUEST',
+        'an empty namespace may not be set when a resource name is provided',
+      );
+    }
+    if (one && name === '' && verb !== 'create') {
+      throw new TroupeError('BAD_REQUEST', 'resource name may not be empty');
+    }
+    return kind;
+  }
+
+  /** A verb that only kinds have that say so. */
+  private async performOwn({ verb, ...id }: ApiAddress, message: Message, options: Options): Promise<Reply> {
+    const { host } = this.options;
+    const perform = host.registry.get(id.plural)?.verbs?.[verb];
+    if (!perform) throw new TroupeError('UNSUPPORTED', `${id.plural} have no ${verb}`);
+    const body = decode(message.data);
+    checkDepth(body);
+    return { value: await perform(id, body, host, { id: idOf(message.headers), options }) };
+  }
+
+  /** The node that runs the pod streams straight to whoever asked. */
+  private async stream(address: ApiAddress, message: Message): Promise<void> {
+    const { host } = this.options;
+    const { verb, plural } = address;
+    if (plural !== 'pods') throw new TroupeError('UNSUPPORTED', `${plural} have no ${verb}: only pods have`);
+    const { node, body } = streamOrder(verb, await this.reads.object(address), decode(message.data));
+    host.world.bus.publish(host.subjects.node(node, verb), encode(body), message.headers, message.reply);
+  }
+}
+
+function isStreamed(subject: string): boolean {
+  return /\.api\.(watch|logs|exec|attach|portforward)\./.test(subject);
+}
+
+/** The headers that end a stream with an error. */
+export function endOf(error: TroupeError): Headers {
+  return { ...errorHeaders(error), [HEADER.end]: JSON.stringify(statusOf(error)) };
+}

@@ -1,0 +1,63 @@
+// Selects the objects of a list or watch by namespace, labels and fields. Selectors are never ignored:
+// a list that shows too much makes a pruning client delete the innocent.
+
+import { fromToken } from '../../../messaging/identity.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { orThrow } from '../../../schemas/or-throw.ts';
+import {
+  type FieldSelector,
+  matches,
+  matchesFields,
+  parseFieldSelector,
+  parseSelector,
+  type Selector,
+} from '../../../schemas/selector.ts';
+import type { View } from '../store/view.ts';
+import type { ViewEntry } from '../store/view-entry.ts';
+
+export interface Criteria {
+  /** Empty: all namespaces. */
+  readonly namespace: string;
+  readonly labels: Selector | undefined;
+  readonly fields: FieldSelector | undefined;
+  /** Equal for criteria that were written the same. */
+  readonly id: string;
+}
+
+/** Reads the options of a list or watch; throws BAD_REQUEST for selectors that do not parse or do not fit the kind. */
+export function criteriaOf(kind: Kind, namespace: string, options: Record<string, unknown>): Criteria {
+  const { labelSelector, fieldSelector } = options;
+  return {
+    namespace,
+    labels:
+      typeof labelSelector === 'string' && labelSelector ? orThrow(parseSelector(labelSelector)) : undefined,
+    fields:
+      typeof fieldSelector === 'string' && fieldSelector
+        ? orThrow(parseFieldSelector(fieldSelector, kind))
+        : undefined,
+    id: JSON.stringify([namespace, labelSelector, fieldSelector]),
+  };
+}
+
+export function passes(object: KubeObject, { labels, fields }: Criteria): boolean {
+  if (labels && !matches(labels, object.metadata.labels ?? {})) return false;
+  return !fields || matchesFields(fields, object);
+}
+
+export function inNamespace(key: string, namespace: string): boolean {
+  if (namespace === '') return true;
+  return fromToken(key.split('.')[1] ?? '') === namespace;
+}
+
+/** The matching objects in key order. Values are decoded only for selectors. */
+export function selected(source: Pick<View, 'all'>, plural: string, criteria: Criteria): ViewEntry[] {
+  const found: ViewEntry[] = [];
+  const hasSelector = criteria.labels !== undefined || criteria.fields !== undefined;
+  for (const seen of source.all(plural)) {
+    if (!inNamespace(seen.key, criteria.namespace)) continue;
+    if (!hasSelector || passes(seen.record.object, criteria)) found.push(seen);
+    seen.compact();
+  }
+  return found.sort((left, right) => (left.key < right.key ? -1 : 1));
+}

@@ -1,0 +1,80 @@
+// `metadata.managedFields`: who set which fields. Kubernetes' form `FieldsV1` is a tree of their names, in which `.`
+// says that a field with parts of its own is also set itself.
+import type { KubeObject } from '../../../../schemas/object.ts';
+import { isPlainObject } from '../../../../schemas/shape.ts';
+import { BETWEEN } from './parts.ts';
+
+export interface Owner {
+  readonly manager: string;
+  /** `Apply` says what it wants as a whole, and what it no longer says goes; `Update` has only changed it. */
+  readonly operation: 'Apply' | 'Update';
+  readonly apiVersion: string;
+  readonly subresource?: string;
+  readonly time?: string;
+  /** Paths, as `Fields` has them. */
+  readonly paths: ReadonlySet<string>;
+}
+
+type Tree = { [name: string]: Tree };
+
+export function ownersOf({ metadata, apiVersion }: KubeObject): Owner[] {
+  return (metadata.managedFields ?? []).map((entry) => {
+    const { manager = '', operation, time, subresource, fieldsV1 } = entry as Record<string, any>;
+    return {
+      manager,
+      operation: operation === 'Apply' ? 'Apply' : 'Update',
+      apiVersion: (entry.apiVersion as string | undefined) ?? apiVersion,
+      ...(subresource && { subresource }),
+      ...(time && { time }),
+      paths: new Set(pathsIn(fieldsV1)),
+    };
+  });
+}
+
+/** The object with these owners; those that own nothing are left out, and so is the field when none is left. */
+export function withOwners(object: KubeObject, owners: readonly Owner[]): KubeObject {
+  const managedFields = owners
+    .filter(({ paths }) => paths.size > 0)
+    .map(({ paths, ...entry }) => ({ ...entry, fieldsType: 'FieldsV1', fieldsV1: treeOf(paths) }));
+  const { managedFields: _former, ...metadata } = object.metadata;
+  return { ...object, metadata: managedFields.length > 0 ? { ...metadata, managedFields } : metadata };
+}
+
+function pathsIn(tree: unknown, path = ''): string[] {
+  if (!isPlainObject(tree)) return [];
+  const names = Object.keys(tree);
+  if (names.length === 0) return path === '' ? [] : [path];
+  return names.flatMap((name) => {
+    if (name === '.') return [path];
+    return pathsIn(tree[name], path === '' ? name : `${path}${BETWEEN}${name}`);
+  });
+}
+
+function treeOf(paths: ReadonlySet<string>): Tree {
+  const root: Tree = Object.create(null);
+  const ends = new Set<Tree>();
+  for (const path of [...paths].sort()) {
+    let at = root;
+    for (const name of path.split(BETWEEN)) {
+      if (ends.has(at)) at['.'] = {};
+      at[name] ??= Object.create(null) as Tree;
+      at = at[name];
+    }
+    ends.add(at);
+  }
+  return root;
+}
+
+/** `.spec.containers[name="web"].image`: a path as people read it. */
+export function pathText(path: string): string {
+  return path
+    .split(BETWEEN)
+    .map((name) => {
+      const text = name.slice(2);
+      if (name.startsWith('f:')) return `.${text}`;
+      if (name.startsWith('v:')) return `[=${text}]`;
+      const keys = Object.entries(JSON.parse(text) as object);
+      return `[${keys.map(([key, value]) => `${key}=${JSON.stringify(value)}`).join(',')}]`;
+    })
+    .join('');
+}

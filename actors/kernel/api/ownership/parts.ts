@@ -1,0 +1,133 @@
+// Objects as server-side apply sees them: what has parts of its own, each under a name that stays the same while the
+// parts around it change. An item of a list is known by its keys, not by its place. What is atomic has no parts.
+import type { Description } from '../../../../schemas/meta.ts';
+import { isPlainObject } from '../../../../schemas/shape.ts';
+
+/** One part: `f:image` of an object, `k:{"name":"web"}` or `v:"x"` of a list, as `fieldsV1` names them. */
+interface Part {
+  readonly name: string;
+  readonly value: unknown;
+  readonly about: Description | undefined;
+  /** Whoever sets something in it also sets that it is there: an item of a list, a key of a map. */
+  readonly isOwn: boolean;
+}
+
+/** Path of names → value. What is there and has parts of its own has the value `true`. */
+export type Fields = ReadonlyMap<string, unknown>;
+
+/** Stands between the names of a path. No name of a field has it. */
+export const BETWEEN = '\0';
+
+export function fieldsOf(value: unknown, about: Description | undefined): Fields {
+  const fields = new Map<string, unknown>();
+  const add = (inner: unknown, of: Description | undefined, path: string) => {
+    const parts = partsOf(inner, of);
+    if (parts === undefined) fields.set(path, inner);
+    for (const part of parts ?? []) {
+      const at = under(path, part.name);
+      add(part.value, part.about, at);
+      const isEmpty = isPlainObject(part.value) && Object.keys(part.value).length === 0;
+      if ((part.isOwn || isEmpty) && !fields.has(at)) fields.set(at, true);
+    }
+  };
+  add(value, about, '');
+  fields.delete('');
+  return fields;
+}
+
+/** The live value with what is applied. */
+export function merged(live: unknown, applied: unknown, about: Description | undefined): unknown {
+  const [old, given] = [partsOf(live, about), partsOf(applied, about)];
+  if (!old || !given || Array.isArray(live) !== Array.isArray(applied)) return applied;
+  const before = new Map(old.map((part) => [part.name, part.value]));
+  const parts = given.map((part) => ({
+    ...part,
+    value: merged(before.get(part.name), part.value, part.about),
+  }));
+  return joined(live, together(old, parts));
+}
+
+/** What is given in its order, and between it what only was there, about where it stood: exactly as Kubernetes does. */
+function together(old: readonly Part[], given: readonly Part[]): Part[] {
+  const oldNames = new Set(old.map(({ name }) => name));
+  const names = new Set(given.map(({ name }) => name));
+  const shared = given.filter(({ name }) => oldNames.has(name)).map(({ name }) => name);
+  const done = new Set<string>();
+  const result: Part[] = [];
+  let [left, right, nextShared] = [0, 0, 0];
+  while (left < old.length || right < given.length) {
+    const [was, is] = [old[left], given[right]];
+    const isCommon = was !== undefined && names.has(was.name);
+    if (was && !isCommon) {
+      result.push(was);
+      left += 1;
+      continue;
+    }
+    if (was && is && was.name !== is.name && nextShared < shared.length && was.name !== shared[nextShared]) {
+      left += 1;
+      continue;
+    }
+    if (was && (was.name === is?.name || done.has(was.name))) left += 1;
+    if (!is) continue;
+    result.push(is);
+    done.add(is.name);
+    right += 1;
+    if (is.name === shared[nextShared]) nextShared += 1;
+  }
+  return result;
+}
+
+/** The value without the parts at those paths. */
+export function without(
+  value: unknown,
+  about: Description | undefined,
+  isGone: (path: string) => boolean,
+  path = '',
+): unknown {
+  const parts = partsOf(value, about);
+  if (parts === undefined) return value;
+  const kept = parts
+    .filter(({ name }) => !isGone(under(path, name)))
+    .map((part) => ({ ...part, value: without(part.value, part.about, isGone, under(path, part.name)) }));
+  return joined(value, kept);
+}
+
+const under = (path: string, name: string) => (path === '' ? name : `${path}${BETWEEN}${name}`);
+
+function joined(like: unknown, parts: readonly Part[]): unknown {
+  if (Array.isArray(like)) return parts.map(({ value }) => value);
+  return Object.fromEntries(parts.map(({ name, value }) => [name.slice('f:'.length), value]));
+}
+
+/** Undefined for what is set as a whole. */
+function partsOf(value: unknown, about: Description | undefined): Part[] | undefined {
+  if (Array.isArray(value)) return itemsOf(value, about);
+  if (!isPlainObject(value) || about?.mapType === 'atomic') return undefined;
+  const isMap = about?.type === 'map';
+  return Object.entries(value)
+    .filter(([, inner]) => inner !== null && inner !== undefined)
+    .map(([key, inner]) => {
+      const field = isMap
+        ? about.items
+        : about?.fields && Object.hasOwn(about.fields, key)
+          ? about.fields[key]
+          : undefined;
+      return { name: `f:${key}`, value: inner, about: field, isOwn: isMap };
+    });
+}
+
+function itemsOf(list: readonly unknown[], about: Description | undefined): Part[] | undefined {
+  const { listType, items, mergeKey } = about ?? {};
+  if (listType === 'set') {
+    return list.map((value) => ({ name: `v:${JSON.stringify(value)}`, value, about: items, isOwn: true }));
+  }
+  const keys = about?.listMapKeys ?? (mergeKey === undefined ? [] : [mergeKey]);
+  if (listType !== 'map' || keys.length === 0) return undefined;
+  return list.map((value) => {
+    const known = [...keys].sort().map((key) => {
+      const given = isPlainObject(value) ? value[key] : undefined;
+      return [key, given ?? items?.fields?.[key]?.default ?? ''];
+    });
+    return { name: `k:${JSON.stringify(Object.fromEntries(known))}`, value, about: items, isOwn: true };
+  });
+}

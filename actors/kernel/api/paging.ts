@@ -1,0 +1,103 @@
+// Pages of a list. A continue token names the last key and the revision of the first page, so any host can serve the
+// next page from the same snapshot. A host selects and sorts once per list and caches the keys; a page then costs only
+// its own objects. The cache holds no values, and a miss costs time but does not change the result.
+
+import { TroupeError } from '../../../schemas/errors.ts';
+import { inVersion } from '../../../schemas/kind.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { Snapshot } from '../store/history.ts';
+import { present } from '../store/record.ts';
+import type { View } from '../store/view.ts';
+import { type Criteria, selected } from './listing.ts';
+
+/** What an object gains in a list: its resourceVersion and a comma. */
+const ITEM_BYTES = 48;
+const CACHE_BYTES = 32 * 1024 * 1024;
+const CACHED_LISTS = 256;
+
+export interface Position {
+  /** The last key of the previous page. */
+  readonly after: string;
+  /** Absent in the tokens of older hosts. */
+  readonly revision: number | undefined;
+}
+
+export interface PageRequest {
+  readonly criteria: Criteria;
+  readonly after: string | undefined;
+  /** 0: as many as fit. */
+  readonly limit: number;
+  /** A page always has one object, even a larger one. */
+  readonly maxBytes: number;
+}
+
+/** The sorted keys of recent lists, least recently used first. */
+type KeyCache = Map<string, { readonly keys: readonly string[]; readonly bytes: number }>;
+
+export class Pager {
+  private readonly caches = new WeakMap<View, KeyCache>();
+
+  /** A Kubernetes List, with `metadata.continue` unless this is the last page. */
+  page(snapshot: Snapshot, { criteria, after, limit, maxBytes }: PageRequest): unknown {
+    const { view, kind, revision } = snapshot;
+    const cache: KeyCache = this.caches.get(view) ?? new Map();
+    this.caches.set(view, cache);
+    const id = `${kind.plural} ${revision} ${criteria.id}`;
+    const keys = cache.get(id)?.keys ?? selected(snapshot, kind.plural, criteria).map(({ key }) => key);
+    const items: KubeObject[] = [];
+    let next = after === undefined ? 0 : indexAfter(keys, after);
+    for (let bytes = 0; next < keys.length && (limit === 0 || items.length < limit); next += 1) {
+      const seen = snapshot.get(keys[next]!);
+      // Events expire without a revision.
+      if (!seen) continue;
+      bytes += seen.sizeBytes + ITEM_BYTES;
+      if (bytes > maxBytes && items.length > 0) break;
+      items.push(present(inVersion(seen.record.object, kind), seen.revision));
+      seen.compact();
+    }
+    const remainingItemCount = keys.length - next;
+    const more = remainingItemCount > 0 && {
+      continue: tokenOf(keys[next - 1]!, revision),
+      remainingItemCount,
+    };
+    if (more && view.isWhole) remember(cache, id, keys);
+    const metadata = { resourceVersion: String(revision), ...more };
+    return { kind: `${kind.kind}List`, apiVersion: kind.apiVersion, metadata, items };
+  }
+}
+
+function remember(cache: KeyCache, id: string, keys: readonly string[]): void {
+  const entry = cache.get(id) ?? { keys, bytes: keys.reduce((sum, key) => sum + key.length + 8, id.length) };
+  cache.delete(id);
+  cache.set(id, entry);
+  let total = [...cache.values()].reduce((sum, { bytes }) => sum + bytes, 0);
+  for (const [oldest, { bytes }] of cache) {
+    if (total <= CACHE_BYTES && cache.size <= CACHED_LISTS) return;
+    cache.delete(oldest);
+    total -= bytes;
+  }
+}
+
+function indexAfter(keys: readonly string[], after: string): number {
+  let [low, high] = [0, keys.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (keys[middle]! > after) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
+
+/** A space sorts before every character of a key, so a host that takes the token for a key continues correctly. */
+function tokenOf(key: string, revision: number): string {
+  return Buffer.from(`${key} ${revision}`).toString('base64url');
+}
+
+/** Reads a continue token; undefined when there is none. Errors: `BAD_REQUEST`. */
+export function positionOf(token: unknown, plural: string): Position | undefined {
+  if (!token) return undefined;
+  const text = Buffer.from(String(token), 'base64url').toString();
+  const [, after, revision] = /^(\S+)(?: (\d{1,16}))?$/.exec(text) ?? [];
+  if (after?.startsWith(`${plural}.`)) return { after, revision: revision ? Number(revision) : undefined };
+  throw new TroupeError('BAD_REQUEST', `continue: Invalid value: it is not from a list of ${plural}`);
+}

@@ -1,0 +1,65 @@
+// What the headers of a message say, read with suspicion: anybody may send anything. Every refusal is BAD_REQUEST.
+
+import { decode, HEADER } from '../../../messaging/envelope.ts';
+import type { Headers, Message } from '../../../messaging/ports.ts';
+import {
+  checkedOptions,
+  HEADER_OPTIONS,
+  joinOptions,
+  type Options,
+} from '../../../messaging/verb-options.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+
+/** Ids and senders are kept in records; longer ones would fill them. */
+const MAX_ID = 256;
+const MAX_SENDER = 1_024;
+
+const READ_VERBS = new Set(['get', 'list', 'watch', 'usage', 'why', 'measure']);
+
+export type { Options };
+
+/** The options of a verb; undefined when none are given. */
+export function optionsOf(headers: Headers): Options | undefined {
+  const text = headers[HEADER.options];
+  if (text === undefined) return undefined;
+  let options: unknown;
+  try {
+    options = JSON.parse(text);
+  } catch (cause) {
+    throw new TroupeError('BAD_REQUEST', `header ${HEADER.options} is not JSON`, { cause });
+  }
+  if (typeof options !== 'object' || options === null || Array.isArray(options)) {
+    throw new TroupeError('BAD_REQUEST', `header ${HEADER.options} is not a JSON object`);
+  }
+  return options as Options;
+}
+
+/** The id of the message; undefined when it has none. */
+export function idOf(headers: Headers): string | undefined {
+  return bounded(headers, HEADER.id, MAX_ID);
+}
+
+export function senderOf(headers: Headers): string | undefined {
+  return bounded(headers, HEADER.from, MAX_SENDER);
+}
+
+/** A number in a header; undefined when there is none, or it is none. */
+export function numberOf(text: string | undefined): number | undefined {
+  const value = text === undefined || text === '' ? Number.NaN : Number(text);
+  return Number.isFinite(value) ? value : undefined;
+}
+
+/** The checked options of an API request. A read may carry them in its body as well as in the header. */
+export function apiOptionsOf(verb: string, { headers, data }: Message): Options {
+  const known = Object.hasOwn(HEADER_OPTIONS, verb) ? HEADER_OPTIONS[verb] : [];
+  const options = checkedOptions(verb, optionsOf(headers), known);
+  if (options.force && !options.serverSide) throw new TroupeError('BAD_REQUEST', 'force needs serverSide');
+  return READ_VERBS.has(verb) ? joinOptions(checkedOptions(verb, decode(data), known), options) : options;
+}
+
+function bounded(headers: Headers, name: string, most: number): string | undefined {
+  const text = headers[name];
+  if (text === undefined || text === '') return undefined;
+  if (text.length <= most) return text;
+  throw new TroupeError('BAD_REQUEST', `header ${name} has more than ${most} characters`);
+}

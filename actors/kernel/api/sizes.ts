@@ -1,0 +1,39 @@
+// How large an object may be. The limit leaves room in a NATS message for the actor's state and for headers, so that an
+// object that was accepted can be read, listed, changed and deleted.
+import { OWN_MAX_PAYLOAD_BYTES, payloadAdvice } from '../../../messaging/checks.ts';
+import type { ActorId } from '../../../messaging/identity.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+
+const MAX_OBJECT_BYTES = 1_048_576;
+const RESERVE_BYTES = 8 * 1024;
+/** Validation limits their values to 1 MiB, which JSON escapes can make six times as long. */
+const CONFIG_PLURALS: readonly string[] = ['configmaps', 'secrets'];
+
+/** Errors: `TOO_LARGE` for more JSON than an object of this kind may have. */
+export function checkKindSize({ plural, name }: ActorId, bytes: number): void {
+  const limit = CONFIG_PLURALS.includes(plural) ? OWN_MAX_PAYLOAD_BYTES : MAX_OBJECT_BYTES;
+  if (bytes <= limit) return;
+  const text = `${bytes} bytes are more than the ${limit} that an object may have`;
+  throw new TroupeError('TOO_LARGE', `${plural} "${name}": ${text}`);
+}
+
+/** Errors: `TOO_LARGE`. A change that does not enlarge the object always passes. */
+export function checkObjectSize(
+  id: ActorId,
+  before: KubeObject | undefined,
+  after: KubeObject,
+  maxPayloadBytes: number,
+): void {
+  const bytes = bytesOf(after);
+  const room = maxPayloadBytes - RESERVE_BYTES;
+  if (bytes <= Math.min(room, MAX_OBJECT_BYTES) || (before && bytes <= bytesOf(before))) return;
+  checkKindSize(id, bytes);
+  if (bytes <= room) return;
+  const text = `${bytes} bytes are more than the ${room} that fit into a NATS message`;
+  throw new TroupeError('TOO_LARGE', `${id.plural} "${id.name}": ${text}${payloadAdvice(maxPayloadBytes)}`);
+}
+
+function bytesOf(object: KubeObject): number {
+  return Buffer.byteLength(JSON.stringify(object));
+}

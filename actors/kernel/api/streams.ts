@@ -1,0 +1,49 @@
+// What the door passes on to a node that is to open a stream: which node, which pod, which container. Pure; refuses in
+// Kubernetes' words what no node could do.
+import { checkedOptions, STREAM_OPTIONS } from '../../../messaging/verb-options.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+
+interface PodSpec {
+  readonly nodeName?: string;
+  readonly containers?: readonly { readonly name: string }[];
+  readonly initContainers?: readonly { readonly name: string }[];
+}
+
+const DEFAULT_CONTAINER = 'kubectl.kubernetes.io/default-container';
+
+/** Errors: `BAD_REQUEST`. */
+export function streamOrder(verb: string, pod: KubeObject, asked: unknown): { node: string; body: object } {
+  const spec = (pod.spec ?? {}) as PodSpec;
+  const { name, namespace, uid } = pod.metadata;
+  if (asked !== undefined && (typeof asked !== 'object' || asked === null || Array.isArray(asked))) {
+    throw bad('the body of the request must be an object');
+  }
+  // The subject names the pod, whatever the body says.
+  const options = { ...asked, uid: undefined, namespace: undefined, name: undefined };
+  const given = checkedOptions(verb, options, STREAM_OPTIONS[verb]);
+  const target = { ...given, uid, namespace, name };
+  const body =
+    verb === 'portforward' ? target : { ...target, container: containerOf(pod, spec, given.container) };
+  if (!spec.nodeName) throw bad(`pod ${name} does not have a host assigned`);
+  return { node: spec.nodeName, body };
+}
+
+/** The container that is meant: the one named, the one marked as default, the only one. */
+function containerOf(pod: KubeObject, spec: PodSpec, asked: unknown): string {
+  const own = (spec.containers ?? []).map(({ name }) => name);
+  const all = [...own, ...(spec.initContainers ?? []).map(({ name }) => name)];
+  const { name, annotations } = pod.metadata;
+  const named = asked === undefined || asked === '' ? undefined : String(asked);
+  if (named !== undefined && !all.includes(named))
+    throw bad(`container ${named} is not valid for pod ${name}`);
+  const marked = annotations?.[DEFAULT_CONTAINER];
+  const chosen = named ?? (marked && all.includes(marked) ? marked : undefined);
+  if (chosen !== undefined) return chosen;
+  if (own.length === 1) return own[0]!;
+  throw bad(`a container name must be specified for pod ${name}, choose one of: [${own.join(' ')}]`);
+}
+
+function bad(message: string): TroupeError {
+  return new TroupeError('BAD_REQUEST', message);
+}

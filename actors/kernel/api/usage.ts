@@ -1,0 +1,133 @@
+// The `usage` verb of the door: what pods or nodes use now, in Kubernetes' metrics shapes. Asks the nodes that hold
+// such pods, some at a time and within a bound; one that does not answer is named in a warning and left out.
+
+import { answerOf, encode, HEADER } from '../../../messaging/envelope.ts';
+import type { ActorId } from '../../../messaging/identity.ts';
+import type { Headers } from '../../../messaging/ports.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { timestamp } from '../../../schemas/time.ts';
+import {
+  METRICS_VERSION,
+  type MetricsList,
+  type NodeMetrics,
+  NodeUse,
+  type PodMetrics,
+  usedAmounts,
+} from '../../../schemas/usage.ts';
+import type { VerbHost } from '../registry/definition.ts';
+import { criteriaOf, selected } from './listing.ts';
+import { notFound } from './verbs.ts';
+
+interface Usage {
+  readonly list: MetricsList;
+  readonly warnings: readonly string[];
+}
+
+/** Of the one pod or node that is named, or of those that a list with these options would show. */
+export async function usageReply(
+  host: VerbHost,
+  kind: Kind,
+  id: ActorId,
+  options: Record<string, unknown>,
+): Promise<{ value: MetricsList; headers: Headers }> {
+  const isPods = kind.plural === 'pods';
+  if (!isPods && kind.plural !== 'nodes')
+    throw new TroupeError('UNSUPPORTED', `${kind.plural} have no usage`);
+  const { view, bucket } = host;
+  await view.reach(await bucket.lastRevision());
+  const objects = selected(view, kind.plural, criteriaOf(kind, id.namespace, options))
+    .map(({ record }) => record.object)
+    .filter(({ metadata }) => id.name === '' || metadata.name === id.name);
+  if (id.name !== '' && objects.length === 0) throw notFound(id);
+  const { list, warnings } = await (isPods ? usageOfPods(host, objects) : usageOfNodes(host, objects));
+  return { value: list, headers: warnings.length > 0 ? { [HEADER.warning]: JSON.stringify(warnings) } : {} };
+}
+
+/** Of the pods given that run; those of which their node knows nothing yet are left out. */
+async function usageOfPods(host: VerbHost, pods: readonly KubeObject[]): Promise<Usage> {
+  const running = pods.filter((pod) => pod.status?.phase === 'Running' && nodeOf(pod) !== undefined);
+  const { answers, warnings } = await askNodes(host, new Set(running.map((pod) => nodeOf(pod)!)));
+  const items: PodMetrics[] = [];
+  for (const pod of running) {
+    const use = answers.get(nodeOf(pod)!);
+    const containers = use?.pods.find(({ uid }) => uid === pod.metadata.uid)?.containers ?? [];
+    if (!use || containers.length === 0) continue;
+    items.push({
+      kind: 'PodMetrics',
+      apiVersion: METRICS_VERSION,
+      ...measured(pod, use),
+      containers: containers.map(({ name, cpuNanoCores, memoryBytes, storageBytes }) => ({
+        name,
+        usage: usedAmounts(cpuNanoCores, memoryBytes, storageBytes),
+      })),
+    });
+  }
+  return {
+    list: { kind: 'PodMetricsList', apiVersion: METRICS_VERSION, metadata: {}, items },
+    warnings,
+  };
+}
+
+async function usageOfNodes(host: VerbHost, nodes: readonly KubeObject[]): Promise<Usage> {
+  const { answers, warnings } = await askNodes(host, new Set(nodes.map(({ metadata }) => metadata.name)));
+  const items: NodeMetrics[] = [];
+  for (const node of nodes) {
+    const use = answers.get(node.metadata.name);
+    if (!use) continue;
+    const usage = usedAmounts(use.cpuNanoCores, use.memoryBytes);
+    items.push({ kind: 'NodeMetrics', apiVersion: METRICS_VERSION, ...measured(node, use), usage });
+  }
+  return {
+    list: { kind: 'NodeMetricsList', apiVersion: METRICS_VERSION, metadata: {}, items },
+    warnings,
+  };
+}
+
+function nodeOf({ spec }: KubeObject): string | undefined {
+  return (spec as { nodeName?: string } | undefined)?.nodeName;
+}
+
+function measured({ metadata }: KubeObject, { at, windowMs }: NodeUse) {
+  const { name, namespace, labels, creationTimestamp } = metadata;
+  return {
+    metadata: { name, namespace, labels, creationTimestamp },
+    timestamp: timestamp(at),
+    window: `${Math.round(windowMs) / 1_000}s`,
+  };
+}
+
+interface Asked {
+  readonly answers: ReadonlyMap<string, NodeUse>;
+  readonly warnings: readonly string[];
+}
+
+async function askNodes(host: VerbHost, names: ReadonlySet<string>): Promise<Asked> {
+  const { limits, world } = host;
+  const answers = new Map<string, NodeUse>();
+  const warnings: string[] = [];
+  const left = [...names].sort();
+  const endsAt = world.clock.monotonic() + limits.usageMs;
+  const worker = async () => {
+    for (let node = left.shift(); node !== undefined; node = left.shift()) {
+      try {
+        answers.set(node, await askNode(host, node, endsAt));
+      } catch (error) {
+        warnings.push(`node "${node}" does not tell what it uses: ${(error as Error).message}`);
+      }
+    }
+  };
+  await Promise.all(Array.from({ length: limits.usageAtOnce }, worker));
+  return { answers, warnings: warnings.sort() };
+}
+
+/** All nodes together have so long: those not asked by then are as good as silent. */
+async function askNode({ world, subjects }: VerbHost, node: string, endsAt: number): Promise<NodeUse> {
+  const { bus, clock } = world;
+  const timeoutMs = endsAt - clock.monotonic();
+  if (timeoutMs <= 0) throw new TroupeError('TIMEOUT', 'there was no time left to ask it');
+  const value = answerOf(await bus.request(subjects.node(node, 'usage'), encode({}), { timeoutMs }));
+  if (NodeUse.is(value)) return value;
+  throw new TroupeError('INTERNAL', 'its answer cannot be understood');
+}

@@ -1,0 +1,321 @@
+// What the API's verbs do to an object: create, apply, replace, patch, delete. Pure: the record before and the request
+// give the object after and the event the actor's machine hears. Kubernetes' rules for metadata live here, once, for
+// every kind: uid, generation, timestamps, finalizers, resourceVersion.
+
+import type { ActorId } from '../../../messaging/identity.ts';
+import { fromToken } from '../../../messaging/identity.ts';
+import { deleteOptionsOf } from '../../../messaging/verb-options.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { KubeObject, ObjectMeta } from '../../../schemas/object.ts';
+import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
+import { timestamp } from '../../../schemas/time.ts';
+import { isTooDeep, MAX_DEPTH } from '../../../schemas/validate.ts';
+import { type Admitted, keepAdmitted } from '../registry/admission.ts';
+import type { ActorDefinition } from '../registry/definition.ts';
+import { applyDocument, withLastApplied } from './merge.ts';
+import { applyAsOwner, checkManager, noteUpdate, UNKNOWN_MANAGER } from './ownership/apply.ts';
+import { check, checkChanged } from './validation.ts';
+import type { Verb, VerbRequest } from './verb-request.ts';
+
+export interface VerbContext {
+  readonly id: ActorId;
+  readonly definition: ActorDefinition;
+  /** The stored object and its revision; undefined when there is none. */
+  readonly current: { readonly object: KubeObject; readonly revision: number } | undefined;
+  /** RFC 3339 with seconds, as Kubernetes writes times. */
+  readonly now: string;
+  /** Epoch milliseconds of `now`. */
+  readonly nowMs: number;
+  readonly uid: string;
+  /** Fields of its spec that other objects give a new one. */
+  readonly admitted?: Admitted;
+}
+
+export interface VerbOutcome {
+  readonly object: KubeObject;
+  /** What the machine hears; undefined when nothing changed. */
+  readonly event: 'object.created' | 'object.changed' | 'object.statusChanged' | 'object.deleted' | undefined;
+  readonly result: 'created' | 'configured' | 'unchanged';
+  readonly warnings: readonly string[];
+}
+
+/**
+ * What may be said of those that an object owns when it is deleted, and the finalizer that keeps it until that has been
+ * seen to. Without it they go after it.
+ */
+export const PROPAGATION = { Orphan: 'orphan', Foreground: 'foregroundDeletion' } as const;
+
+/** Seconds of grace that still give a date: 68 years. */
+const MAX_GRACE = 2 ** 31 - 1;
+
+/** Fields of metadata that only Troupe writes. */
+const OWN_METADATA = ['uid', 'creationTimestamp', 'generation', 'deletionTimestamp'] as const;
+
+export function performVerb(request: VerbRequest, context: VerbContext): VerbOutcome {
+  const { verb, body } = request;
+  checkDepth(body);
+  const { subresource } = request.options;
+  if (subresource !== undefined && (subresource !== 'status' || verb !== 'patch')) {
+    throw new TroupeError('UNSUPPORTED', `${verb} of the subresource ${JSON.stringify(subresource)}`);
+  }
+  if (verb === 'delete') return remove(deleteOptionsOf(body, request.options), context);
+  if (verb === 'patch') {
+    const current = existing(context);
+    if (typeof body !== 'object' || body === null || Array.isArray(body)) {
+      throw new TroupeError('BAD_REQUEST', 'a patch must be an object (JSON merge patch, RFC 7386)');
+    }
+    checkUid((body as Partial<KubeObject>).metadata?.uid, current.object);
+    checkRevision(request.options.resourceVersion, context);
+    checkRevision((body as Partial<KubeObject>).metadata?.resourceVersion, context);
+    if (subresource) return changeStatus(body as Partial<KubeObject>, request, context);
+    return change(mergePatch(current.object, body) as KubeObject, request, context);
+  }
+  const document = documentOf(body, context);
+  checkRevision(request.options.resourceVersion, context);
+  if (verb === 'apply' && request.options.serverSide) return applyOwned(document, request, context);
+  if (verb === 'create' || (verb === 'apply' && !context.current))
+    return create(verb, document, request, context);
+  if (verb === 'replace') {
+    const current = existing(context);
+    checkUid(document.metadata.uid, current.object);
+    checkRevision(document.metadata.resourceVersion, context);
+    return change({ ...document, status: statusAfter(document, context) }, request, context);
+  }
+  const current = existing(context);
+  checkUid(document.metadata.uid, current.object);
+  checkRevision(document.metadata.resourceVersion, context);
+  const own = stripOwn(document);
+  return change(applyDocument(current.object, own, notedOf(own, context)), request, context);
+}
+
+/** Server-side apply. The revision in the document, if there is one, must be the object's. */
+function applyOwned(document: KubeObject, request: VerbRequest, context: VerbContext): VerbOutcome {
+  const { current, now, definition } = context;
+  if (current) checkUid(document.metadata.uid, current.object);
+  checkRevision(document.metadata.resourceVersion, context);
+  const { fieldManager: manager = '', force = false } = request.options;
+  checkManager(manager);
+  const applying = { kind: definition.kind, manager, force, now };
+  const wanted = applyAsOwner(current?.object, stripOwn(document), applying);
+  return current ? change(wanted, request, context) : create('create', wanted, request, context);
+}
+
+/** What `apply` notes on the object: of a Secret its keys alone. */
+function notedOf(document: KubeObject, { definition: { kind } }: VerbContext): KubeObject {
+  return kind.redact?.(document) ?? document;
+}
+
+function create(verb: Verb, document: KubeObject, request: VerbRequest, context: VerbContext): VerbOutcome {
+  if (context.current) {
+    const { plural, name } = context.id;
+    throw new TroupeError('ALREADY_EXISTS', `${fromToken(plural)} "${name}" already exists`, {
+      details: { name, kind: plural },
+    });
+  }
+  if (document.metadata.resourceVersion) {
+    throw new TroupeError('BAD_REQUEST', 'resourceVersion should not be set on objects to be created');
+  }
+  const { object, warnings } = check(stripOwn(document), request, context.definition.kind);
+  if ((object.metadata.namespace ?? '') !== context.id.namespace) {
+    throw new TroupeError('BAD_REQUEST', 'an empty namespace may not be set during creation');
+  }
+  const metadata: ObjectMeta = {
+    ...object.metadata,
+    uid: context.uid,
+    creationTimestamp: context.now,
+    generation: 1,
+  };
+  const { admitted } = context;
+  const whole = admitted ? { ...object, spec: { ...object.spec, ...admitted } } : object;
+  const fresh = { ...whole, metadata, status: statusAfter(whole, context) };
+  const stored = verb === 'apply' ? withLastApplied(fresh, notedOf(stripOwn(document), context)) : fresh;
+  return { object: stored, event: 'object.created', result: 'created', warnings };
+}
+
+function change(wanted: KubeObject, request: VerbRequest, context: VerbContext): VerbOutcome {
+  const before = existing(context).object;
+  const { admission, carry } = context.definition;
+  const kept = keepAdmitted(admission, before, keepOwn(wanted, before));
+  const keep = carry ? carry(before, kept) : kept;
+  if (keep.kind !== before.kind || keep.apiVersion !== before.apiVersion) {
+    throw new TroupeError('BAD_REQUEST', 'the kind and apiVersion of an object cannot be changed');
+  }
+  const checked = checkChanged(keep, before, request, context.definition.kind);
+  const own = {
+    ...checked.object,
+    metadata: keepOwn(checked.object, before).metadata,
+    status: statusAfter(checked.object, context),
+  };
+  for (const field of ['name', 'namespace'] as const) {
+    const value = own.metadata[field];
+    if (value === before.metadata[field]) continue;
+    throw new TroupeError('INVALID', `metadata.${field}: Invalid value: "${value}": field is immutable`);
+  }
+  const { warnings } = checked;
+  const { serverSide, fieldManager: manager = UNKNOWN_MANAGER } = request.options;
+  checkManager(manager);
+  const { now } = context;
+  const object = serverSide ? own : noteUpdate(before, own, { kind: context.definition.kind, manager, now });
+  if (sameJson(object, before)) return { object: before, event: undefined, result: 'unchanged', warnings };
+  context.definition.checkUpdate?.(before, object);
+  const specChanged = !sameJson(withoutMeta(object), withoutMeta(before));
+  const generation = (before.metadata.generation ?? 1) + (specChanged ? 1 : 0);
+  const stored = { ...object, metadata: { ...object.metadata, generation } };
+  return { object: stored, event: 'object.changed', result: 'configured', warnings };
+}
+
+/** Only the status of what is given counts, and the kind says which part of it users may write. */
+function changeStatus(
+  patch: Partial<KubeObject>,
+  request: VerbRequest,
+  { definition, id, ...context }: VerbContext,
+): VerbOutcome {
+  const before = existing({ definition, id, ...context }).object;
+  if (!definition.checkStatus || definition.kind.status === 'inline') {
+    throw new TroupeError('UNSUPPORTED', `the status of ${id.plural} cannot be changed by users`);
+  }
+  const wanted = mergePatch(before, { status: patch.status ?? {} }) as KubeObject;
+  const { object: checked, warnings } = checkChanged(wanted, before, request, definition.kind);
+  const object = { ...before, status: checked.status };
+  definition.checkStatus(before, object);
+  const isSame = sameJson(object.status, before.status);
+  return isSame
+    ? { object: before, event: undefined, result: 'unchanged', warnings }
+    : { object, event: 'object.statusChanged', result: 'configured', warnings };
+}
+
+function remove(body: unknown, context: VerbContext): VerbOutcome {
+  const { object } = existing(context);
+  const options = (body ?? {}) as {
+    gracePeriodSeconds?: number;
+    propagationPolicy?: string;
+    preconditions?: { uid?: string; resourceVersion?: string };
+  };
+  const { uid, resourceVersion } = options.preconditions ?? {};
+  checkUid(uid, object);
+  checkRevision(resourceVersion, context);
+  context.definition.checkDelete?.(object);
+  const asked = options.gracePeriodSeconds ?? undefined;
+  if (asked !== undefined && !(Number.isInteger(asked) && asked >= 0 && asked <= MAX_GRACE)) {
+    throw new TroupeError(
+      'INVALID',
+      `gracePeriodSeconds: Invalid value: ${asked}: must be from 0 to ${MAX_GRACE}`,
+    );
+  }
+  const ended = withEnd(withPropagation(object, options.propagationPolicy), asked, context.nowMs);
+  const event = ended === object ? undefined : 'object.deleted';
+  return { object: ended, event, result: event ? 'configured' : 'unchanged', warnings: [] };
+}
+
+/** The object with what keeps it until those that it owns are seen to; how it leaves was said when it was deleted. */
+function withPropagation(object: KubeObject, policy: string | undefined): KubeObject {
+  if (!policy || policy === 'Background' || object.metadata.deletionTimestamp !== undefined) return object;
+  if (!Object.hasOwn(PROPAGATION, policy)) {
+    const supported = ['Background', ...Object.keys(PROPAGATION)].map((word) => `"${word}"`).join(', ');
+    const text = `Unsupported value: "${policy}": supported values: ${supported}`;
+    throw new TroupeError('INVALID', `propagationPolicy: ${text}`);
+  }
+  const finalizer = PROPAGATION[policy as keyof typeof PROPAGATION];
+  const { finalizers = [] } = object.metadata;
+  return {
+    ...object,
+    metadata: { ...object.metadata, finalizers: [...new Set([...finalizers, finalizer])] },
+  };
+}
+
+/** The object with the time of its end, or itself when it is to end as soon already. */
+export function withEnd(object: KubeObject, graceSeconds: number | undefined, nowMs: number): KubeObject {
+  const usual = (object.spec as { terminationGracePeriodSeconds?: number } | undefined)
+    ?.terminationGracePeriodSeconds;
+  const grace = graceSeconds ?? Math.min(usual ?? 0, MAX_GRACE);
+  const former = object.metadata.deletionGracePeriodSeconds;
+  if (object.metadata.deletionTimestamp !== undefined && grace >= (former ?? 0)) return object;
+  const deletionTimestamp = timestamp(nowMs + grace * 1_000);
+  const metadata = { ...object.metadata, deletionTimestamp, deletionGracePeriodSeconds: grace };
+  return { ...object, metadata };
+}
+
+function existing(context: VerbContext): { object: KubeObject; revision: number } {
+  if (context.current) return context.current;
+  throw notFound(context.id);
+}
+
+/** Kubernetes' words for an object that is not there. */
+export function notFound(id: ActorId): TroupeError {
+  const details = { name: id.name, kind: id.plural };
+  return new TroupeError('NOT_FOUND', `${fromToken(id.plural)} "${id.name}" not found`, { details });
+}
+
+/** A request for an object that was here before under this name is not for this one. */
+function checkUid(expected: string | undefined, { metadata }: KubeObject): void {
+  if (!expected || expected === metadata.uid) return;
+  const message = `Precondition failed: UID in precondition: ${expected}, UID in object meta: ${metadata.uid}`;
+  throw new TroupeError('CONFLICT', message);
+}
+
+/** Bounds what recursion over a document may meet. */
+export function checkDepth(body: unknown): void {
+  if (!isTooDeep(body)) return;
+  throw new TroupeError('BAD_REQUEST', `the object is nested more than ${MAX_DEPTH} levels deep`);
+}
+
+function checkRevision(expected: string | undefined, context: VerbContext): void {
+  const current = context.current;
+  if (!expected || !current || String(expected) === String(current.revision)) return;
+  const { plural, name } = context.id;
+  const message =
+    `Operation cannot be fulfilled on ${fromToken(plural)} "${name}": the object has been modified; ` +
+    'please apply your changes to the latest version and try again';
+  throw new TroupeError('CONFLICT', message, { details: { name, kind: plural } });
+}
+
+function documentOf(body: unknown, context: VerbContext): KubeObject {
+  if (typeof body !== 'object' || body === null || Array.isArray(body)) {
+    throw new TroupeError('BAD_REQUEST', 'the body of the request must be an object');
+  }
+  const { id, definition } = context;
+  const given = body as Partial<KubeObject>;
+  if (given.kind !== undefined && given.kind !== definition.kind.kind) {
+    const text = `the kind of the object (${given.kind}) does not match the subject (${definition.kind.kind})`;
+    throw new TroupeError('BAD_REQUEST', text);
+  }
+  const metadata = { ...(given.metadata ?? {}), name: given.metadata?.name ?? id.name } as ObjectMeta;
+  if (definition.kind.namespaced) metadata.namespace ??= id.namespace;
+  if (metadata.name !== id.name) {
+    const message = `the name of the object (${metadata.name}) does not match the name on the subject (${id.name})`;
+    throw new TroupeError('BAD_REQUEST', message);
+  }
+  if ((metadata.namespace ?? '') !== id.namespace) {
+    const own = metadata.namespace ?? '';
+    const text = `the namespace of the object (${own}) does not match the namespace on the subject`;
+    throw new TroupeError('BAD_REQUEST', `${text} (${id.namespace})`);
+  }
+  return { ...given, metadata } as KubeObject;
+}
+
+function stripOwn(object: KubeObject): KubeObject {
+  const metadata = { ...object.metadata };
+  for (const field of OWN_METADATA) delete metadata[field];
+  delete metadata.resourceVersion;
+  delete metadata.deletionGracePeriodSeconds;
+  return { ...object, metadata };
+}
+
+function keepOwn(object: KubeObject, before: KubeObject): KubeObject {
+  const metadata = { ...stripOwn(object).metadata };
+  for (const field of [...OWN_METADATA, 'deletionGracePeriodSeconds'] as const) {
+    if (before.metadata[field] !== undefined)
+      (metadata as Record<string, unknown>)[field] = before.metadata[field];
+  }
+  return { ...object, metadata };
+}
+
+/** A write to the object keeps its status, unless the kind has no status subresource. */
+function statusAfter({ status }: KubeObject, { definition, current }: VerbContext): KubeObject['status'] {
+  return definition.kind.status === 'inline' ? status : current?.object.status;
+}
+
+function withoutMeta(object: KubeObject): unknown {
+  return { ...object, metadata: undefined };
+}

@@ -1,0 +1,187 @@
+// One watch of one client: what the view sees, as Kubernetes' watch events, streamed to the client's inbox. A client
+// that is gone is noticed by the keep-alive; one that is too slow is cut off by the NATS server, not waited for here.
+// All that is sent is numbered, so that the client notices when something of it was lost on the way.
+
+import { encode, HEADER } from '../../../messaging/envelope.ts';
+import type { Bus, Clock, Headers, Message } from '../../../messaging/ports.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { inVersion } from '../../../schemas/kind.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { changesSince } from '../store/history.ts';
+import { present } from '../store/record.ts';
+import type { View } from '../store/view.ts';
+import type { Change, ViewEntry } from '../store/view-entry.ts';
+import { type Criteria, inNamespace, passes, selected } from './listing.ts';
+
+/** How often a watcher is asked whether it is still there, and told that its host is. */
+const KEEP_ALIVE_MS = 5_000;
+const STOPPING = 'the host is stopping';
+/** How long it may take to say so. */
+const ALIVE_WITHIN_MS = 2_000;
+/** While a watch catches up, it waits for the server after this many bytes, which bounds the send buffer. */
+const FLUSH_BYTES = 4 * 1024 * 1024;
+
+export interface WatchRequest {
+  readonly kind: Kind;
+  readonly view: View;
+  readonly criteria: Criteria;
+  readonly message: Message;
+  /** Tells this answer from another one to the same request, which may come twice. */
+  readonly id: string;
+  /** Start after a revision, with the existing objects, or with the next change. */
+  readonly from: number | 'objects' | 'now';
+  readonly timeoutMs: number;
+  readonly bus: Bus;
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+}
+
+type EventType = 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK';
+
+/** Streams until the client leaves or the time is over. Errors: `GONE`; `UNAVAILABLE` when the client should resume. */
+export async function streamWatch(request: WatchRequest): Promise<void> {
+  if (request.message.reply !== undefined) await new WatchSender(request).run();
+}
+
+class WatchSender {
+  private readonly request: WatchRequest;
+  private readonly ended = new AbortController();
+  private readonly cleanups: (() => void)[] = [];
+  private failure: TroupeError | undefined;
+  private sent = 0;
+  private unflushedBytes = 0;
+
+  constructor(request: WatchRequest) {
+    this.request = request;
+  }
+
+  async run(): Promise<void> {
+    const { message, clock, timeoutMs } = this.request;
+    const { signal } = this.ended;
+    const endsAt = clock.monotonic() + timeoutMs;
+    try {
+      this.listenForEnd();
+      await this.start();
+      while (!signal.aborted && clock.monotonic() < endsAt) {
+        await clock.sleep(Math.min(KEEP_ALIVE_MS, endsAt - clock.monotonic()), signal);
+        if (this.isOpen && clock.monotonic() < endsAt && (await isGone(this.request, this.numbered())))
+          return;
+      }
+      if (this.failure) throw this.failure;
+      if (!signal.aborted) message.respond(new Uint8Array(), { [HEADER.end]: 'ok' });
+    } finally {
+      for (const cleanup of this.cleanups) cleanup();
+    }
+  }
+
+  private get isOpen(): boolean {
+    return !this.ended.signal.aborted && !this.failure;
+  }
+
+  private listenForEnd(): void {
+    const { view, message, bus, signal } = this.request;
+    const cancel = bus.subscribe(`${message.reply}.cancel`, () => this.ended.abort());
+    const onStop = () => this.fail('UNAVAILABLE', STOPPING);
+    signal.addEventListener('abort', onStop);
+    if (signal.aborted) onStop();
+    if (!view.isWhole) this.fail('UNAVAILABLE', 'the host is reloading the store');
+    this.cleanups.push(
+      () => cancel.unsubscribe(),
+      () => signal.removeEventListener('abort', onStop),
+      view.onGap(() => this.fail('GONE', 'too old resource version: the host has missed changes')),
+      // Events sent into a broken connection may be lost. The client is told once the connection is back.
+      bus.onStatus((status) => {
+        this.failure ??= new TroupeError('UNAVAILABLE', 'the connection of the host was lost');
+        if (status === 'connected') this.ended.abort();
+      }),
+    );
+  }
+
+  /** Sends the past, then subscribes to changes in the same turn in which it finds none left. */
+  private async start(): Promise<void> {
+    const { kind, view, criteria, from, clock } = this.request;
+    let revision = typeof from === 'number' ? from : view.revision;
+    for (const seen of from === 'objects' ? selected(view, kind.plural, criteria) : []) {
+      if (!this.isOpen) return;
+      this.send('ADDED', shown(seen));
+      seen.compact();
+      if (this.unflushedBytes > FLUSH_BYTES) await this.flush();
+    }
+    if (typeof from !== 'number') this.send('BOOKMARK', bookmark(kind, revision, from === 'objects'));
+    while (this.isOpen && revision < view.revision) {
+      const changes = changesSince(view, kind, revision, clock.monotonic());
+      revision = view.revision;
+      for (const change of changes) {
+        this.show(change);
+        change.before?.compact();
+        change.now?.compact();
+        if (this.unflushedBytes > FLUSH_BYTES) await this.flush();
+      }
+    }
+    this.cleanups.push(view.onChange((change) => this.show(change)));
+  }
+
+  private show(change: Change): void {
+    const { kind, criteria } = this.request;
+    const { key } = change;
+    if (!this.isOpen || !key.startsWith(`${kind.plural}.`) || !inNamespace(key, criteria.namespace)) return;
+    try {
+      const event = eventOf(change, criteria);
+      if (event) this.send(event.type, event.object);
+    } catch (error) {
+      this.fail('UNAVAILABLE', `an event could not be sent: ${String(error)}`);
+    }
+  }
+
+  private send(type: EventType, object: unknown): void {
+    if (!this.isOpen) return;
+    const data = encode({ type, object: inVersion(object as KubeObject, this.request.kind) });
+    this.unflushedBytes += data.length;
+    this.request.message.respond(data, this.numbered());
+  }
+
+  private async flush(): Promise<void> {
+    this.unflushedBytes = 0;
+    await this.request.bus.flush();
+  }
+
+  private numbered(): Headers {
+    this.sent += 1;
+    return { [HEADER.id]: this.request.id, [HEADER.sequence]: String(this.sent) };
+  }
+
+  private fail(code: 'GONE' | 'UNAVAILABLE', text: string): void {
+    this.failure = new TroupeError(code, text);
+    this.ended.abort();
+  }
+}
+
+/** A bookmark sent as a request: nobody answers it, but the bus tells at once when nobody listens either. */
+async function isGone({ kind, view, message, bus }: WatchRequest, headers: Headers): Promise<boolean> {
+  const data = encode({ type: 'BOOKMARK', object: bookmark(kind, view.revision, false) });
+  try {
+    await bus.request(message.reply!, data, { timeoutMs: ALIVE_WITHIN_MS, headers });
+    return false;
+  } catch (error) {
+    return hasCode(error, 'UNAVAILABLE') && bus.status === 'connected';
+  }
+}
+
+function eventOf({ now, before, revision }: Change, criteria: Criteria) {
+  const isIn = now !== undefined && passes(now.record.object, criteria);
+  const wasIn = before !== undefined && passes(before.record.object, criteria);
+  if (isIn) return { type: wasIn ? ('MODIFIED' as const) : ('ADDED' as const), object: shown(now) };
+  if (wasIn) return { type: 'DELETED' as const, object: present((now ?? before).record.object, revision) };
+  return undefined;
+}
+
+function shown(seen: ViewEntry): KubeObject {
+  return present(seen.record.object, seen.revision);
+}
+
+function bookmark(kind: Kind, revision: number, initial: boolean) {
+  const annotations = initial ? { 'k8s.io/initial-events-end': 'true' } : undefined;
+  const metadata = { resourceVersion: String(revision), ...(annotations && { annotations }) };
+  return { kind: kind.kind, apiVersion: kind.apiVersion, metadata };
+}

@@ -1,0 +1,130 @@
+// The writes of the NATS API: each is checked, and passed to the mailbox of its actor.
+
+import type { AnyEventObject } from 'xstate';
+import { decode, HEADER } from '../../../messaging/envelope.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { Message } from '../../../messaging/ports.ts';
+import type { ApiAddress } from '../../../messaging/subjects.ts';
+import { deleteOptionsOf } from '../../../messaging/verb-options.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { inVersion } from '../../../schemas/kind.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { respond } from '../activation/letters.ts';
+import type { VerbHost } from '../registry/definition.ts';
+import { hasHost } from '../registry/hosted.ts';
+import type { Done } from '../sharding/asking.ts';
+import { decodeRecord } from '../store/record.ts';
+import { named } from './naming.ts';
+import { idOf, numberOf, type Options } from './requests.ts';
+import { checkKindSize } from './sizes.ts';
+import { checkDepth, notFound } from './verbs.ts';
+
+/** Verbs that carry an event to the actor of a user's kind. `ask` fails when the current state does not handle it. */
+export const EVENT_VERBS: readonly string[] = ['send', 'ask'];
+/** Event types that only the kernel sends. */
+const RESERVED = /^(object|actor|kernel|record|effect|child|related|dependents|xstate)\./;
+
+interface WriteRequest {
+  /** In the version that the subject addresses. */
+  readonly kind: Kind;
+  readonly address: ApiAddress;
+  readonly message: Message;
+  readonly options: Options;
+}
+
+export async function write(
+  host: VerbHost,
+  { kind: addressed, address, message, options }: WriteRequest,
+): Promise<void> {
+  const definition = host.registry.get(address.plural);
+  if (!definition) {
+    throw new TroupeError('UNSUPPORTED', `${address.plural} cannot be written through the API`);
+  }
+  // Paused or cut off until now: what came meanwhile was asked of others, too, and may have been undone since.
+  if (!host.isHeard) throw new TroupeError('UNAVAILABLE', `host "${host.name}" was away: ask again`);
+  const { verb, plural, namespace } = address;
+  checkKindSize(address, message.data.length);
+  const given = decode(message.data);
+  checkDepth(given);
+  // A host of an older release, which may own the object, reads dryRun from the options only.
+  const deletion = verb === 'delete' ? { dryRun: deleteOptionsOf(given, options).dryRun } : {};
+  const id = idOf(message.headers);
+  const { name, body } = named(verb, address, given, id, (length) => host.world.random.token(length));
+  const makes = verb === 'create' || verb === 'apply';
+  const kind =
+    definition.kind.versions?.find(({ apiVersion }) => apiVersion === (body as KubeObject)?.apiVersion) ??
+    addressed;
+  if (makes && definition.isTerminating && !host.view.get(keyOf({ plural, namespace, name }))) {
+    throw new TroupeError(
+      'UNSUPPORTED',
+      'create not allowed while custom resource definition is terminating',
+    );
+  }
+  if (definition.isHosted) await checkHosted(host, kind);
+  const custom = definition.kind.versions && { version: kind.apiVersion, mustHandle: verb === 'ask' };
+  if (kind.namespaced && makes) await checkNamespace(host, { plural, namespace, name });
+  await host.ask(
+    { plural, namespace, name },
+    EVENT_VERBS.includes(verb) ? eventIn(body, kind, definition.isHosted) : { type: `object.${verb}`, body },
+    {
+      from: address.node === undefined ? 'api' : `node/${address.node}`,
+      id,
+      options: { ...options, ...deletion, ...custom },
+      withinMs: patienceOf(host, message),
+    },
+    (done) => reply(host, message, kind, done),
+  );
+}
+
+/** So long that whoever asks hears what became of it, and not only that its time is over. */
+function patienceOf(host: VerbHost, { headers }: Message): number {
+  const { askMs, answerMs } = host.limits;
+  const waitsMs = numberOf(headers[HEADER.timeout]);
+  return waitsMs === undefined ? askMs : Math.max(1, Math.min(waitsMs - answerMs, askMs));
+}
+
+/** Never throws, since what is committed is committed: an answer that cannot be sent is replaced by the reason. */
+function reply(host: VerbHost, message: Message, kind: Kind, { value, headers }: Done): void {
+  const shown: Record<string, string> = {};
+  for (const name of [HEADER.result, HEADER.warning]) if (headers[name]) shown[name] = headers[name];
+  respond(
+    message,
+    { ok: true, value: inVersion(value as KubeObject, kind), headers: shown },
+    host.world.trace,
+  );
+}
+
+/** The view may lag behind a namespace just made, so the store has the last word. */
+async function checkNamespace(host: VerbHost, made: ActorId): Promise<void> {
+  const { view, bucket } = host;
+  const { plural, namespace, name } = made;
+  const id = { plural: 'namespaces', namespace: '', name: namespace };
+  if (!host.registry.get('namespaces')) return;
+  const entry = view.get(keyOf(id)) ? undefined : await bucket.get(keyOf(id));
+  const record =
+    view.get(keyOf(id))?.record ?? (entry?.operation === 'put' && decodeRecord(entry.value, entry.key));
+  if (!record) throw notFound(id);
+  if (record.object.metadata.deletionTimestamp === undefined || view.get(keyOf(made))) return;
+  const why = `unable to create new content in namespace ${namespace} because it is being terminated`;
+  throw new TroupeError('FORBIDDEN', `${plural} "${name}" is forbidden: ${why}`);
+}
+
+async function checkHosted({ world, subjects }: VerbHost, { plural, kind }: Kind): Promise<void> {
+  if (await hasHost(world.bus, subjects, plural)) return;
+  const fix = 'start the service that passes it to hostKinds()';
+  throw new TroupeError(
+    'NO_HOST',
+    `no running service hosts the kind ${kind}, so its objects are read-only: ${fix}`,
+  );
+}
+
+function eventIn(body: unknown, { kind }: Kind, isHosted = false): AnyEventObject {
+  if (!isHosted)
+    throw new TroupeError('UNSUPPORTED', `a ${kind} accepts no events: only kinds from defineKind do`);
+  const { type } = (body ?? {}) as { type?: unknown };
+  if (typeof type !== 'string') throw new TroupeError('BAD_REQUEST', 'an event needs a "type"');
+  if (RESERVED.test(type))
+    throw new TroupeError('BAD_REQUEST', `the event type ${JSON.stringify(type)} is reserved`);
+  return body as AnyEventObject;
+}

@@ -1,0 +1,98 @@
+// Reads Kubernetes Events. Their bucket lives in memory, so its revisions start again at 1 when NATS restarts. Clients
+// see each revision plus an offset taken from the bucket's creation time: resource versions keep growing, every host
+// computes the same ones, and one from before the restart is recognised as too old.
+import type { Bucket, Entry, WatchEvent, WatchOptions, World } from '../../../messaging/ports.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { KernelLimits } from '../limits.ts';
+import { backlogLimits } from '../store/backlog.ts';
+import { View } from '../store/view.ts';
+
+/** More than a bucket can take, so the revisions of one never reach the offset of the next. */
+const REVISIONS_PER_MS = 100;
+const SWEEP_MS = 60_000;
+
+export type BucketReader = Pick<Bucket, 'name' | 'get' | 'getRevision' | 'lastRevision' | 'watch'>;
+
+export class EventReader implements BucketReader {
+  readonly name: string;
+  private readonly bucket: Bucket;
+  private readonly world: World;
+  private readonly limits: KernelLimits;
+  private opened: { readonly view: Promise<View>; readonly close: () => void } | undefined;
+
+  constructor(bucket: Bucket, world: World, limits: KernelLimits) {
+    this.name = bucket.name;
+    this.bucket = bucket;
+    this.world = world;
+    this.limits = limits;
+  }
+
+  /** The view, if one has been started. */
+  get startedView(): Promise<View> | undefined {
+    return this.opened?.view;
+  }
+
+  /** Started on first use, and replaced when it has missed changes. */
+  view(): Promise<View> {
+    if (this.opened) return this.opened.view;
+    const { clock, trace } = this.world;
+    const view = new View({ bucket: this, clock, trace, ...backlogLimits(this.limits) });
+    const sweep = () => {
+      view.expire(clock.now() - this.limits.eventTtlMs);
+      timer = clock.after(SWEEP_MS, sweep);
+    };
+    let timer = clock.after(SWEEP_MS, sweep);
+    const close = () => {
+      this.opened = undefined;
+      timer.cancel();
+      view.stop();
+    };
+    view.onGap(close);
+    this.opened = { view: view.start().then(() => view), close };
+    this.opened.view.catch(close);
+    return this.opened.view;
+  }
+
+  close(): void {
+    this.opened?.close();
+  }
+
+  async get(key: string): Promise<Entry | undefined> {
+    const offset = await this.offset();
+    const entry = await this.bucket.get(key);
+    return entry && shifted(entry, offset);
+  }
+
+  async getRevision(key: string, revision: number): Promise<Entry | undefined> {
+    const offset = await this.offset();
+    const entry = await this.bucket.getRevision(key, revision - offset);
+    return entry && shifted(entry, offset);
+  }
+
+  async lastRevision(): Promise<number> {
+    return (await this.offset()) + (await this.bucket.lastRevision());
+  }
+
+  async *watch(options: WatchOptions = {}): AsyncIterable<WatchEvent> {
+    const recreated = new TroupeError('GONE', `bucket "${this.name}" was created again`);
+    const offset = await this.offset();
+    const fromRevision = options.fromRevision === undefined ? undefined : options.fromRevision - offset;
+    if (fromRevision !== undefined && fromRevision < 1) throw recreated;
+    let isFirst = true;
+    for await (const event of this.bucket.watch({ ...options, fromRevision })) {
+      if (isFirst && offset !== (await this.offset())) throw recreated;
+      isFirst = false;
+      yield event.type === 'entry'
+        ? { ...event, entry: shifted(event.entry, offset) }
+        : shifted(event, offset);
+    }
+  }
+
+  private async offset(): Promise<number> {
+    return Math.floor((await this.bucket.createdAt?.()) ?? 0) * REVISIONS_PER_MS;
+  }
+}
+
+function shifted<T extends { readonly revision: number }>(value: T, offset: number): T {
+  return { ...value, revision: value.revision + offset };
+}

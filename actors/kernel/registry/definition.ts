@@ -1,0 +1,182 @@
+// What a kind of actor is: its machine, its wire events, its effects, its status. A definition is data for the
+// kernel; it holds no state and touches nothing.
+
+import type { AnyEventObject, AnyStateMachine } from 'xstate';
+import type { ActorId } from '../../../messaging/identity.ts';
+import type { Bucket, Headers, World } from '../../../messaging/ports.ts';
+import type { Subjects } from '../../../messaging/subjects.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { CheckStep, State } from '../activation/step.ts';
+import type { Observe } from '../dispatch/observation.ts';
+import type { Owns, Watch } from '../dispatch/watch.ts';
+import type { KernelLimits } from '../limits.ts';
+import type { Router, Sender } from '../sharding/router.ts';
+import type { ActorRecord, RecordUpgrade } from '../store/record.ts';
+import type { View } from '../store/view.ts';
+import type { ViewEntry } from '../store/view-entry.ts';
+import type { Admission, Claim } from './admission.ts';
+
+/** What every machine of the kernel keeps in its context; the rest is the kind's own. */
+export interface ActorContext {
+  /** The object users see. The kernel writes `metadata` and `spec`; `status` comes from the definition. */
+  readonly object: KubeObject;
+}
+
+/** A Kubernetes Event to be shown by `describe`. */
+export interface Occurrence {
+  readonly type: 'Normal' | 'Warning';
+  readonly reason: string;
+  readonly message: string;
+}
+
+/** What an effect may use. Effects perform; they decide nothing and are safe to repeat. */
+export interface EffectScope {
+  /** Aborted when this host stops. */
+  readonly signal: AbortSignal;
+  readonly self: ActorId;
+  readonly uid: string;
+  /** The revision of the record whose commit asked for this effect. */
+  readonly fence: number;
+  readonly object: KubeObject;
+  readonly world: World;
+  readonly cluster: string;
+  /** This process's read model of all objects. */
+  readonly view: View;
+  /**
+   * Sends an event to another actor and waits until it is stored. With an `id` of its own it is carried out once,
+   * however often it is asked for.
+   */
+  ask(id: ActorId, event: AnyEventObject, how?: Pick<Sender, 'id' | 'options'>): Promise<unknown>;
+  /** Sends a request to a node's agent; tries for `withinMs` (default: the kernel's bound on a question). */
+  askNode(
+    node: string,
+    verb: string,
+    body: unknown,
+    how?: Pick<Sender, 'withinMs' | 'isPatient'>,
+  ): Promise<unknown>;
+  /** Records a Kubernetes Event about this object. */
+  note(occurrence: Occurrence): void;
+}
+
+/** Performs one effect; what it resolves to comes back to the actor as an event. */
+export type PerformEffect = (params: any, scope: EffectScope) => Promise<AnyEventObject | undefined>;
+
+/** What a kind's own verbs may use of the host that received the request. */
+export interface VerbHost {
+  readonly name: string;
+  readonly cluster: string;
+  readonly world: World;
+  readonly limits: KernelLimits;
+  readonly subjects: Subjects;
+  readonly bucket: Bucket;
+  readonly view: View;
+  readonly router: Router;
+  readonly registry: { get(plural: string): ActorDefinition | undefined };
+  /** False after the host was paused or cut off. */
+  readonly isHeard: boolean;
+  /** Sends an event to an actor, and calls `onDone` after the commit. */
+  ask(
+    id: ActorId,
+    event: AnyEventObject,
+    sender: Sender,
+    onDone: (done: { value: unknown; headers: Headers }) => void,
+  ): Promise<void>;
+}
+
+/**
+ * Performs a verb of the door that only this kind has, such as `evict`; what it resolves to is the answer. `request`:
+ * the identity of the message, which a repetition has, too.
+ */
+export type OwnVerb = (
+  id: ActorId,
+  body: unknown,
+  host: VerbHost,
+  request: Pick<Sender, 'id' | 'options'>,
+) => Promise<unknown>;
+
+/** Throws when a write exceeds a limit of the cluster. `before` is undefined for a new object. */
+export type CheckLimits = (
+  before: KubeObject | undefined,
+  after: KubeObject,
+  host: { readonly limits: KernelLimits; readonly view: View },
+) => void;
+
+export interface ActorLimits {
+  /** Messages waiting for one actor; one more is refused with TOO_MANY_REQUESTS. */
+  readonly mailbox: number;
+  /** A settled actor leaves memory after so long without a message. */
+  readonly idleMs: number;
+  /** A failing step is tried again so often within `periodMs`, then the actor is quarantined. */
+  readonly intensity: number;
+  readonly periodMs: number;
+}
+
+export const DEFAULT_LIMITS: ActorLimits = { mailbox: 256, idleMs: 60_000, intensity: 5, periodMs: 60_000 };
+
+export interface ActorDefinition {
+  readonly kind: Kind;
+  readonly machine: AnyStateMachine;
+  /** Reads an event from the wire; throws BAD_REQUEST or INVALID. */
+  readonly decodeEvent: (value: unknown) => AnyEventObject;
+  readonly effects: Readonly<Record<string, PerformEffect>>;
+  /** Kinds whose objects an actor controls. It reconciles when one of them changes. */
+  readonly owns?: readonly Owns[];
+  /** Other objects that an actor depends on. */
+  readonly watches?: readonly Watch[];
+  /** Turns what the actor owns and watches into an event for its machine. */
+  readonly observe?: Observe;
+  /** A cheap filter on the stored record, before any upgrade. When it is false no reconcile message is sent. */
+  readonly needsReconcile?: (entry: ViewEntry, view: View) => boolean;
+  /** The object's status, worked out from the state at every commit. */
+  readonly status?: (state: State) => Record<string, unknown> | undefined;
+  /** What the sender of an event is told, by the record before and the context after it; default `{ accepted }`. */
+  readonly answer?: (event: AnyEventObject, record: ActorRecord, after: State['context']) => unknown;
+  /** What the sender of an event is told when there is no such object; default NOT_FOUND. */
+  readonly absent?: (event: AnyEventObject) => unknown;
+  /** Refuses a change that Kubernetes forbids; throws INVALID. */
+  readonly checkUpdate?: (before: KubeObject, after: KubeObject) => void;
+  /**
+   * Refuses what users may not write of a status; throws INVALID. The machine hears `object.statusChanged` and finds
+   * the written status in its object. Absent: users cannot write it.
+   */
+  readonly checkStatus?: (before: KubeObject, after: KubeObject) => void;
+  readonly checkLimits?: CheckLimits;
+  /** What other objects say about a new one of this kind. */
+  readonly admission?: Admission;
+  /** What a change keeps and drops by itself, before it is checked. */
+  readonly carry?: (before: KubeObject, wanted: KubeObject) => KubeObject;
+  /** Takes what an object has to have for itself alone, before it is stored. */
+  readonly claim?: Claim;
+  /** Refuses the deletion of an object that has to stay; throws FORBIDDEN. */
+  readonly checkDelete?: (object: KubeObject) => void;
+  /** Verbs of the door that this kind has beside those of all. */
+  readonly verbs?: Readonly<Record<string, OwnVerb>>;
+  /** A user's kind: its actors run in the services that host it, and `crd` publishes it to the cluster. */
+  readonly isHosted?: boolean;
+  /** Throws when a step cannot be stored or performed. */
+  readonly checkStep?: CheckStep;
+  readonly crd?: KubeObject<any, any>;
+  /** Its CustomResourceDefinition is being deleted, so no object may be created. */
+  readonly isTerminating?: boolean;
+  readonly limits?: Partial<ActorLimits>;
+  /** How records of former versions become records of this one: the first leads from version 1 to 2. */
+  readonly upgrades?: readonly RecordUpgrade[];
+}
+
+/** A fault as it may be told: what an actor of a confidential kind throws may quote its object. */
+export function tellable({ kind }: ActorDefinition, error: unknown): Error {
+  const fault = error instanceof Error ? error : new Error(String(error));
+  if (!kind.confidential) return fault;
+  return new Error(`${fault.name} (its text is withheld: it may quote a ${kind.kind})`);
+}
+
+/** The low-level form of a definition, which every host of the cluster must be given. Prefer `defineKind`. */
+export function defineActor(definition: ActorDefinition): ActorDefinition {
+  if (typeof definition.kind.codec?.read === 'function') return definition;
+  throw new TroupeError(
+    'INVALID',
+    `${definition.kind.kind}: to use a plain io-ts codec, call defineKind({ spec })`,
+  );
+}

@@ -1,0 +1,91 @@
+// Which way a question to an actor takes: over the bus, also to one of this host, so that nothing works only locally.
+// Two questions go straight into a mailbox here. One of the door has crossed the bus once already, as bytes
+// (docs/decisions/0001-door-to-mailbox.md). One between actors whose shards are both handed over would find nobody: no
+// host listens for them then, and what is under way for the one may need the other to come to its end.
+import type { AnyEventObject } from 'xstate';
+import { decode, encode } from '../../../messaging/envelope.ts';
+import type { ActorId } from '../../../messaging/identity.ts';
+import type { Headers, World } from '../../../messaging/ports.ts';
+import type { TroupeError } from '../../../schemas/errors.ts';
+import type { Catalog } from '../activation/catalog.ts';
+import type { Answer } from '../activation/mailbox.ts';
+import type { KernelLimits } from '../limits.ts';
+import { LEAST_TRY_MS, type Router, type Sender } from './router.ts';
+
+/** What an actor answered. */
+export interface Done {
+  readonly value: unknown;
+  readonly headers: Headers;
+}
+
+/** What is needed of the host. */
+export interface AskingHost {
+  readonly world: World;
+  readonly limits: KernelLimits;
+  readonly router: Router;
+  /** True while this host may act for the actor. */
+  owns(id: ActorId): boolean;
+  /** True while something new may be begun for it here. */
+  accepts(id: ActorId): boolean;
+  nextId(): string;
+}
+
+export class Asking {
+  private readonly host: AskingHost;
+  private readonly catalog: Catalog;
+
+  constructor(host: AskingHost, catalog: Catalog) {
+    this.host = host;
+    this.catalog = catalog;
+  }
+
+  /** For the door. `onDone` is called before anything else that follows from the commit; refusals are thrown. */
+  async ask(id: ActorId, event: AnyEventObject, sender: Sender, onDone: (done: Done) => void): Promise<void> {
+    if (this.host.accepts(id)) await this.askHere(id, event, sender, onDone);
+    else onDone(await this.host.router.ask(id, event, sender));
+  }
+
+  /** For an actor of this host. */
+  async askBetween(from: ActorId, to: ActorId, event: AnyEventObject, sender: Sender): Promise<unknown> {
+    if (!this.isHandedOver(from) || !this.isHandedOver(to)) {
+      return (await this.host.router.ask(to, event, sender)).value;
+    }
+    let value: unknown;
+    await this.askHere(to, copyOf(event), sender, (done) => {
+      value = copyOf(done.value);
+    });
+    return value;
+  }
+
+  private isHandedOver(id: ActorId): boolean {
+    return this.host.owns(id) && !this.host.accepts(id);
+  }
+
+  private async askHere(
+    id: ActorId,
+    event: AnyEventObject,
+    sender: Sender,
+    onDone: (done: Done) => void,
+  ): Promise<void> {
+    const { world, limits, router } = this.host;
+    const message = { ...sender, id: sender.id ?? this.host.nextId() };
+    const untilMs = world.clock.monotonic() + (sender.withinMs ?? limits.askMs);
+    const failed = await new Promise<TroupeError | undefined>((resolve) => {
+      const answer = (given: Answer) => {
+        if (given.ok) onDone({ value: given.value, headers: given.headers ?? {} });
+        resolve(given.ok ? undefined : given.error);
+      };
+      this.catalog.activate(id).deliver({ event, ...message, untilMs, answer });
+    });
+    const withinMs = untilMs - world.clock.monotonic();
+    if (failed?.code === 'UNAVAILABLE' && withinMs >= LEAST_TRY_MS) {
+      return onDone(await router.ask(id, event, { ...message, withinMs }));
+    }
+    if (failed) throw failed;
+  }
+}
+
+/** As the bus hands it over. */
+function copyOf<T>(value: T): T {
+  return decode(encode(value)) as T;
+}

@@ -1,0 +1,77 @@
+// The record of the cluster itself: its identity, and what holds for all of it, fixed at the first start. A bucket that
+// has lost it is not an empty cluster but a damaged one, and is refused.
+
+import { keyOf } from '../../../messaging/identity.ts';
+import type { Bucket, World } from '../../../messaging/ports.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { timestamp } from '../../../schemas/time.ts';
+import { backOff } from '../limits.ts';
+import { decodeRecord, encodeRecord } from './record.ts';
+import { DEFAULT_RETENTION } from './retention.ts';
+
+/** Longer than NATS takes to choose a leader. */
+const PATIENCE_MS = 15_000;
+const FIRST_RETRY_MS = 20;
+const MOST_RETRY_MS = 1_000;
+
+/** What holds for the whole cluster, whoever asks later for something else. */
+export interface Settled {
+  readonly shards: number;
+  readonly [field: string]: unknown;
+}
+
+/**
+ * Settles what is wanted and not settled yet; resolves to what holds. The servers may be choosing a leader just now, as
+ * after a power cut: nobody waits for a host that starts, so it is patient. Errors: those of the store, `CONFLICT`.
+ */
+export async function ensureCluster(
+  bucket: Bucket,
+  world: World,
+  cluster: string,
+  wanted: Settled,
+): Promise<Settled> {
+  const until = world.clock.monotonic() + PATIENCE_MS;
+  for (let attempt = 0; ; attempt += 1) {
+    try {
+      return await settle(bucket, world, cluster, wanted);
+    } catch (error) {
+      if (!hasCode(error, 'STALE_REVISION', 'UNSURE', 'UNAVAILABLE', 'TIMEOUT')) throw error;
+      if (world.clock.monotonic() >= until) throw error;
+    }
+    await world.clock.sleep(backOff(attempt, FIRST_RETRY_MS, MOST_RETRY_MS));
+  }
+}
+
+async function settle(bucket: Bucket, world: World, cluster: string, wanted: Settled): Promise<Settled> {
+  const key = keyOf({ plural: 'clusters', namespace: '', name: cluster });
+  const entry = await bucket.get(key);
+  const kept = entry?.operation === 'put' ? decodeRecord(entry.value, key) : undefined;
+  const before = kept?.object.spec ?? {};
+  const spec: Settled = { ...wanted, ...(kept ? before : { historyRetention: DEFAULT_RETENTION }) };
+  if (kept && Object.keys(wanted).every((field) => field in before)) return spec;
+  if (!entry && (await bucket.lastRevision()) > 0) await refuseDamaged(bucket, key);
+  const { actor, object } = kept ?? clusterRecord(world, cluster);
+  const revision = kept ? entry!.revision : 0;
+  await bucket.update(key, encodeRecord({ actor, object: { ...object, spec } }), revision);
+  return spec;
+}
+
+async function refuseDamaged(bucket: Bucket, key: string): Promise<void> {
+  if ((await bucket.get(key)) !== undefined) return;
+  const message = `bucket "${bucket.name}" holds objects but not "${key}": it is damaged or not Troupe's. `;
+  throw new TroupeError(
+    'CONFLICT',
+    `${message}Restore it from a copy, or remove it to begin an empty cluster`,
+  );
+}
+
+function clusterRecord(world: World, cluster: string) {
+  const metadata = {
+    name: cluster,
+    uid: world.random.uuid(),
+    creationTimestamp: timestamp(world.clock.now()),
+    generation: 1,
+  };
+  const actor = { value: 'up', context: {}, deadlines: {}, settled: true, createdBy: '', applied: '' };
+  return { object: { apiVersion: 'troupe.dev/v1', kind: 'Cluster', metadata }, actor };
+}

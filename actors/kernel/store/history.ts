@@ -1,0 +1,46 @@
+// What API clients may read of a view's past: the changes after a revision, and the objects as they were at one.
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import type { View } from './view.ts';
+import type { Change, ViewEntry } from './view-entry.ts';
+
+/** A replaced or deleted Secret value is not served after this long. */
+const CONFIDENTIAL_MS = 10_000;
+
+/** `nowMs` is monotonic. Errors: `GONE`. */
+export function changesSince(view: View, kind: Kind, revision: number, nowMs: number): readonly Change[] {
+  if (revision === view.revision) return [];
+  const changes = view.since(kind.plural, revision);
+  if (kind.confidential && changes.some(({ before, atMs }) => before && nowMs - atMs > CONFIDENTIAL_MS)) {
+    throw new TroupeError('GONE', `too old resource version: ${revision} (old ${kind.plural} are not kept)`);
+  }
+  return changes;
+}
+
+/** The objects of one kind at a revision. Valid until the view next changes. */
+export class Snapshot {
+  readonly view: View;
+  readonly kind: Kind;
+  readonly revision: number;
+  /** The old value of each key that has changed since; undefined if it did not exist. */
+  private readonly replaced = new Map<string, ViewEntry | undefined>();
+
+  /** Errors: `GONE`. */
+  constructor(view: View, kind: Kind, revision: number, nowMs: number) {
+    this.view = view;
+    this.kind = kind;
+    this.revision = revision;
+    for (const { key, before } of changesSince(view, kind, revision, nowMs)) {
+      if (!this.replaced.has(key)) this.replaced.set(key, before);
+    }
+  }
+
+  get(key: string): ViewEntry | undefined {
+    return this.replaced.has(key) ? this.replaced.get(key) : this.view.get(key);
+  }
+
+  *all(): Iterable<ViewEntry> {
+    for (const seen of this.view.all(this.kind.plural)) if (!this.replaced.has(seen.key)) yield seen;
+    for (const seen of this.replaced.values()) if (seen) yield seen;
+  }
+}

@@ -1,0 +1,42 @@
+// The buckets of a cluster, opened as every host opens them. Only the objects are kept on disk: claims and Events are
+// made anew when the servers lose them.
+import type { Bucket, World } from '../../../messaging/ports.ts';
+import { bucketsOf } from '../../../messaging/subjects.ts';
+import { KERNEL_LIMITS, type KernelLimits } from '../limits.ts';
+import { ensureCluster, type Settled } from './cluster-record.ts';
+
+export interface HostBuckets {
+  readonly objects: Bucket;
+  readonly leases: Bucket;
+  readonly events: Bucket;
+}
+
+export interface OpenBuckets {
+  readonly buckets: HostBuckets;
+  /** What was settled when the cluster began. */
+  readonly settled: Settled;
+}
+
+export interface ToOpen {
+  readonly world: World;
+  readonly cluster: string;
+  readonly replicas?: number;
+  readonly limits?: Partial<KernelLimits>;
+}
+
+/** `settles`: what is to hold for the cluster, where nothing else does yet. Errors: those of the store, `CONFLICT`. */
+export async function openBuckets(
+  { world, cluster, replicas, limits: own }: ToOpen,
+  settles: Readonly<Record<string, unknown>> = {},
+): Promise<OpenBuckets> {
+  const limits = { ...KERNEL_LIMITS, ...own };
+  const names = bucketsOf(cluster);
+  const passing = { history: 1, storage: 'memory', replicas } as const;
+  const objects = await world.store.bucket(names.objects, { replicas });
+  const [leases, events, settled] = await Promise.all([
+    world.store.bucket(names.leases, passing),
+    world.store.bucket(names.events, { ...passing, maxAgeMs: limits.eventTtlMs }),
+    ensureCluster(objects, world, cluster, { shards: limits.shards, ...settles }),
+  ]);
+  return { buckets: { objects, leases, events }, settled };
+}

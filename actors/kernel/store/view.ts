@@ -1,0 +1,287 @@
+// One process's read model of a bucket: the newest value of every key, fed by a single watcher. Lists, watches, the
+// table of nodes and the index of deadlines read it, so that nothing ever scans the store on a timer. It may lag behind
+// the store; whoever needs a consistent read first waits for the revision it must have seen.
+
+import { idOfKey } from '../../../messaging/identity.ts';
+import type { Bucket, Clock, Entry, Trace } from '../../../messaging/ports.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { backOff, KERNEL_LIMITS } from '../limits.ts';
+import { Backlog, type PastChange } from './backlog.ts';
+import { type Change, ViewEntry } from './view-entry.ts';
+
+const FIRST_RETRY_MS = 100;
+const MOST_RETRY_MS = 5_000;
+
+export interface ViewOptions {
+  readonly bucket: Pick<Bucket, 'name' | 'watch'>;
+  readonly clock: Clock;
+  readonly trace: Trace;
+  /** Changes kept per kind for watchers that resume. */
+  readonly backlog: number;
+  /** Bytes that those changes may hold, over all kinds. */
+  readonly backlogBytes?: number;
+}
+
+export class View {
+  private readonly options: ViewOptions;
+  private readonly kinds = new Map<string, Map<string, ViewEntry>>();
+  private readonly listeners = new Set<(change: Change) => void>();
+  private readonly lastListeners = new Set<(change: Change) => void>();
+  private readonly waiting: { revision: number; wake: () => void }[] = [];
+  private readonly stopping = new AbortController();
+  private readonly gapListeners = new Set<() => void>();
+  private readonly backlog: Backlog;
+  private latest = 0;
+  private whole = false;
+
+  constructor(options: ViewOptions) {
+    this.options = options;
+    this.backlog = new Backlog(options.backlog, options.backlogBytes ?? KERNEL_LIMITS.watchBacklogBytes);
+  }
+
+  /** Starts the watcher and resolves when everything stored so far has been seen. */
+  async start(): Promise<void> {
+    void this.follow();
+    for (let before = 0; ; before = this.latest) {
+      try {
+        return await this.reach(0);
+      } catch (error) {
+        // A large bucket takes its time; only one of which nothing comes is given up.
+        if (this.latest === before) throw error;
+      }
+    }
+  }
+
+  stop(): void {
+    this.stopping.abort();
+    for (const { wake } of this.waiting.splice(0)) wake();
+  }
+
+  /** The newest revision seen. */
+  get revision(): number {
+    return this.latest;
+  }
+
+  /**
+   * False while a watch that began anew has not shown everything yet: what is not seen may be there. Nobody is to
+   * conclude then that something is gone.
+   */
+  get isWhole(): boolean {
+    return this.whole;
+  }
+
+  get(key: string): ViewEntry | undefined {
+    return this.kinds.get(pluralOf(key))?.get(key);
+  }
+
+  /** All keys of one kind, in the order of their keys' first appearance. */
+  all(plural: string): Iterable<ViewEntry> {
+    return this.kinds.get(plural)?.values() ?? [];
+  }
+
+  count(plural: string): number {
+    return this.kinds.get(plural)?.size ?? 0;
+  }
+
+  /** Everything, of all kinds. */
+  *everything(): Iterable<ViewEntry> {
+    for (const entries of this.kinds.values()) yield* entries.values();
+  }
+
+  /** Resolves when `revision` has been seen; rejects with TIMEOUT after `withinMs`. */
+  async reach(revision: number, withinMs = 10_000): Promise<void> {
+    if (this.whole && this.latest >= revision) return;
+    await new Promise<void>((resolve, reject) => {
+      const waiter = { revision, wake: resolve };
+      const timer = this.options.clock.after(withinMs, () => {
+        this.waiting.splice(this.waiting.indexOf(waiter), 1);
+        const text = `"${this.options.bucket.name}" was not read up to revision ${revision} within ${withinMs} ms`;
+        reject(new TroupeError('TIMEOUT', `${text} (at ${this.latest})`));
+      });
+      waiter.wake = () => {
+        timer.cancel();
+        resolve();
+      };
+      this.waiting.push(waiter);
+    });
+  }
+
+  /** Calls for every change, in order, after the view itself has taken it in. Returns the way to stop. */
+  onChange(listener: (change: Change) => void): () => void {
+    this.listeners.add(listener);
+    return () => this.listeners.delete(listener);
+  }
+
+  /** Like `onChange`, but called after those listeners, when every index has taken the change in. */
+  afterChange(listener: (change: Change) => void): void {
+    this.lastListeners.add(listener);
+  }
+
+  /** The same for these kinds alone, and first for each record that is there, as if it had just come. */
+  onEach(plurals: readonly string[], listener: (change: Change) => void): () => void {
+    for (const plural of plurals) {
+      for (const now of this.all(plural)) {
+        listener({ key: now.key, revision: now.revision, now, before: undefined });
+        now.compact();
+      }
+    }
+    return this.onChange((change) => {
+      if (plurals.includes(pluralOf(change.key))) listener(change);
+    });
+  }
+
+  /** Calls when the view has missed changes and is about to read the bucket again. Returns the way to stop. */
+  onGap(listener: () => void): () => void {
+    this.gapListeners.add(listener);
+    return () => this.gapListeners.delete(listener);
+  }
+
+  /** Changes of one kind after `revision`; throws GONE when they are no longer kept. */
+  since(plural: string, revision: number): readonly PastChange[] {
+    if (!this.whole) throw new TroupeError('GONE', `too old resource version: ${revision}`);
+    return this.backlog.since(plural, revision);
+  }
+
+  /** Removes entries written up to `epochMs`. A bucket with a maximum age drops them without a delete marker. */
+  expire(epochMs: number): void {
+    for (const entries of this.kinds.values()) {
+      for (const [key, before] of entries) {
+        if (before.createdAt > epochMs) continue;
+        entries.delete(key);
+        this.tell({ key, revision: this.latest, now: undefined, before });
+      }
+    }
+  }
+
+  private async follow(): Promise<void> {
+    const { bucket, clock, trace } = this.options;
+    const { signal } = this.stopping;
+    let resumable = false;
+    for (let failures = 0; !signal.aborted; failures += 1) {
+      try {
+        const fromRevision = resumable ? this.latest + 1 : undefined;
+        let seen = resumable ? undefined : new Set<string>();
+        for await (const event of bucket.watch({ signal, fromRevision })) {
+          failures = 0;
+          if (event.type === 'current') {
+            if (seen) this.beginResync();
+            if (seen) this.dropUnseen(seen, event.revision);
+            if (seen) this.backlog.reset(Math.max(this.latest, event.revision));
+            seen = undefined;
+            resumable = true;
+            this.caughtUp(event.revision);
+          } else {
+            if (seen) this.beginResync();
+            seen?.add(event.entry.key);
+            this.take(event.entry);
+          }
+        }
+      } catch (error) {
+        if (hasCode(error, 'GONE')) resumable = false;
+        trace.log('warn', 'watch of the bucket ended', { bucket: bucket.name, message: String(error) });
+      }
+      if (!signal.aborted) await clock.sleep(backOff(failures, FIRST_RETRY_MS, MOST_RETRY_MS), signal);
+    }
+  }
+
+  private beginResync(): void {
+    if (!this.whole) return;
+    this.whole = false;
+    for (const listener of this.gapListeners) listener();
+  }
+
+  private take(entry: Entry): void {
+    const plural = pluralOf(entry.key);
+    let entries = this.kinds.get(plural);
+    const before = entries?.get(entry.key);
+    if (before && entry.revision <= before.revision) return;
+    this.latest = Math.max(this.latest, entry.revision);
+    const now = entry.operation === 'put' ? this.read(entry) : undefined;
+    if (!now) {
+      entries?.delete(entry.key);
+      if (before) this.tell({ key: entry.key, revision: entry.revision, now: undefined, before });
+    } else {
+      if (!entries) {
+        entries = new Map();
+        this.kinds.set(plural, entries);
+      }
+      // A resynchronisation may skip the deletion between two objects of one name.
+      const isReplaced =
+        before && !this.whole && before.record.object.metadata.uid !== now.record.object.metadata.uid;
+      if (isReplaced) {
+        entries.delete(entry.key);
+        this.tell({ key: entry.key, revision: entry.revision - 1, now: undefined, before });
+      }
+      entries.set(entry.key, now);
+      this.tell({ key: entry.key, revision: entry.revision, now, before: isReplaced ? undefined : before });
+    }
+    if (this.whole) this.wake();
+  }
+
+  /** Anybody can write into the bucket: what is no record is not there, and the operators hear of it. */
+  private read(entry: Entry): ViewEntry | undefined {
+    try {
+      idOfKey(entry.key);
+      const seen = new ViewEntry(entry);
+      const { object, actor } = seen.record;
+      if (isObject(object.metadata) && isObject(actor)) return seen;
+    } catch {
+      // Traced below.
+    }
+    const { bucket, trace } = this.options;
+    trace.log('error', 'not the record of an object', { bucket: bucket.name, key: entry.key });
+    return undefined;
+  }
+
+  private tell(change: Change): void {
+    if (this.whole)
+      this.backlog.push(pluralOf(change.key), { ...change, atMs: this.options.clock.monotonic() });
+    for (const listener of [...this.listeners, ...this.lastListeners]) {
+      try {
+        listener(change);
+      } catch (error) {
+        // One that fails keeps no news from the others.
+        this.options.trace.log('error', 'a change was not taken in', {
+          key: change.key,
+          message: String(error),
+        });
+      }
+    }
+    change.before?.compact();
+    change.now?.compact();
+  }
+
+  /** After a watch that began anew: what it did not show is no longer there. */
+  private dropUnseen(seen: ReadonlySet<string>, revision: number): void {
+    for (const entries of this.kinds.values()) {
+      for (const [key, before] of entries) {
+        if (seen.has(key) || before.revision > revision) continue;
+        entries.delete(key);
+        this.tell({ key, revision, now: undefined, before });
+      }
+    }
+  }
+
+  private caughtUp(revision: number): void {
+    this.latest = Math.max(this.latest, revision);
+    this.whole = true;
+    this.wake();
+  }
+
+  private wake(): void {
+    if (this.waiting.length === 0) return;
+    for (const waiter of [...this.waiting]) {
+      if (waiter.revision > this.latest) continue;
+      this.waiting.splice(this.waiting.indexOf(waiter), 1);
+      waiter.wake();
+    }
+  }
+}
+
+function isObject(value: unknown): boolean {
+  return typeof value === 'object' && value !== null;
+}
+
+function pluralOf(key: string): string {
+  return key.slice(0, key.indexOf('.'));
+}
