@@ -1,6 +1,6 @@
 // The baseline of a real pod: sandbox, create and start by three bare CRI calls to the same containerd.
 import { performance } from 'node:perf_hooks';
-import { removeCgroup } from '../actors/node/agent/runtime/cgroups.ts';
+import { removeCgroup } from '../actors/node/drivers/runtime/cgroups.ts';
 import { IMAGE, type RealStage } from './real-stage.ts';
 
 export const COMMAND = ['sleep', '1000000'];

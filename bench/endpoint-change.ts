@@ -2,13 +2,14 @@
 // Service, until three nodes lead packets to it, until they resolve a name to it. 100 Services with 10 pods each; a pod
 // is replaced by another at a time. Half of the Services have an address, where packets are led; the others are
 // headless, whose names are those of their pods. NATS, host and nftables are real, what runs in pods is simulated.
-import { Zone } from '../actors/node/agent/dns/zone.ts';
-import { MemoryFiles } from '../actors/node/agent/files/memory.ts';
+
 import { AGENT_LIMITS } from '../actors/node/agent/limits.ts';
-import { RealPacketRules } from '../actors/node/agent/network/nftables/real-rules.ts';
-import type { PacketRules, PortRoutes } from '../actors/node/agent/proxy/port.ts';
 import { ServiceProxy } from '../actors/node/agent/proxy/proxy.ts';
 import { FollowedServices } from '../actors/node/agent/services/follow.ts';
+import { Zone } from '../actors/node/drivers/dns/zone.ts';
+import { MemoryFiles } from '../actors/node/drivers/files/memory.ts';
+import { RealPacketRules } from '../actors/node/drivers/network/nftables/real-rules.ts';
+import type { PacketRules, PortRoutes } from '../actors/node/drivers/proxy/port.ts';
 import { clientOf } from '../messaging/client/index.ts';
 import { sharedEnding } from '../messaging/ending.ts';
 import type { World } from '../messaging/ports.ts';

@@ -3,7 +3,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { cgroupFolders } from '../actors/node/agent/runtime/cgroups.ts';
+import { cgroupFolders } from '../actors/node/drivers/runtime/cgroups.ts';
 import { connectFrom } from '../cli/up/connect.ts';
 import { namesOf } from '../cli/up/place.ts';
 import { Progress } from '../cli/up/progress.ts';

@@ -3,8 +3,8 @@
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
 import { realNodePaths, removeRealNode } from '../actors/node/agent/real-removal.ts';
-import { connectCri } from '../actors/node/agent/runtime/cri.ts';
-import type { Runtime } from '../actors/node/agent/runtime/port.ts';
+import { connectCri } from '../actors/node/drivers/runtime/cri.ts';
+import type { Runtime } from '../actors/node/drivers/runtime/port.ts';
 import { namesOf } from '../cli/up/place.ts';
 import { pushImage } from '../lab/registry/image.ts';
 import { buildBusybox, buildPause } from '../lab/registry/images.ts';

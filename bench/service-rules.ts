@@ -1,9 +1,9 @@
 // Rules for packets of Services in the kernel, in a network namespace of their own: all of 1,000 Services with 10
 // endpoints each, one change among them, and what a connection costs that they lead.
 import type { ChildProcess } from 'node:child_process';
-import { RealPacketRules } from '../actors/node/agent/network/nftables/real-rules.ts';
-import type { Run } from '../actors/node/agent/network/real-routes.ts';
-import type { PortRoute, Target } from '../actors/node/agent/proxy/port.ts';
+import { RealPacketRules } from '../actors/node/drivers/network/nftables/real-rules.ts';
+import type { Run } from '../actors/node/drivers/network/real-routes.ts';
+import type { PortRoute, Target } from '../actors/node/drivers/proxy/port.ts';
 import { type Figure, quantile } from './figures.ts';
 import { cpuSeconds } from './process-usage.ts';
 import { openSpace } from './space.ts';

@@ -1,8 +1,8 @@
 // A network namespace of a bench's own: programs and parts run in it, and it goes when the bench is done.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
-import type { Run } from '../actors/node/agent/network/real-routes.ts';
-import { runProgram } from '../actors/node/agent/runtime/programs.ts';
+import type { Run } from '../actors/node/drivers/network/real-routes.ts';
+import { runProgram } from '../actors/node/drivers/runtime/programs.ts';
 
 export interface Space extends AsyncDisposable {
   readonly name: string;

@@ -1,7 +1,7 @@
 // How fast a pod writes to its volume, by each provisioner of a real node, beside a plain directory of the same disk.
 // Both write over what they have written before: a disk may take several times as long for blocks that it never had.
 import { join } from 'node:path';
-import { runProgram } from '../actors/node/agent/runtime/programs.ts';
+import { runProgram } from '../actors/node/drivers/runtime/programs.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
 import { realPod } from './real.ts';

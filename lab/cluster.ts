@@ -5,6 +5,7 @@ import { KERNEL_LIMITS, type KernelLimits } from '../actors/kernel/limits.ts';
 import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
 import type { Retention } from '../actors/kernel/store/retention.ts';
 import type { View } from '../actors/kernel/store/view.ts';
+import type { SimulatedImage } from '../actors/node/drivers/simulated/runtime-images.ts';
 import type { ServiceRanges } from '../actors/service/settled.ts';
 import { Client } from '../messaging/client/index.ts';
 import { keyOf } from '../messaging/identity.ts';
@@ -14,7 +15,6 @@ import type { Bus, Clock, Random, Store, Trace, World } from '../messaging/ports
 import { startNatsServer } from '../messaging/server/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
 import { type SimulatedNode, startSimulatedNode } from './sim/node.ts';
-import type { SimulatedImage } from './sim/runtime-images.ts';
 
 /** How to reach a NATS server. */
 export interface NatsTarget {

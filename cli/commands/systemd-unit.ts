@@ -1,7 +1,7 @@
 // `troupe systemd-unit`: prints a service unit for a state directory. The unit is generated because it needs the
 // absolute paths of Node.js and of this package, which differ between installations.
 import type { Command } from 'commander';
-import { systemPath } from '../../actors/node/agent/runtime/processes.ts';
+import { systemPath } from '../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';

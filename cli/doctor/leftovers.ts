@@ -3,7 +3,7 @@
 // by that.
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { bridgeName } from '../../actors/node/agent/network/cni.ts';
+import { bridgeName } from '../../actors/node/drivers/network/cni.ts';
 import { placesOf } from '../../lab/machines/plan.ts';
 import { type Plan, placeOf, readPlan } from '../up/place.ts';
 import { supervisorOf } from '../up/start.ts';

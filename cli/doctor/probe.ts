@@ -1,8 +1,8 @@
 // The real machine behind the checks' Probe.
 import { readdir, readFile, stat, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { findProgram } from '../../actors/node/agent/runtime/processes.ts';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { findProgram } from '../../actors/node/drivers/runtime/processes.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { Probe } from './check.ts';
 
 export function realProbe(): Probe {

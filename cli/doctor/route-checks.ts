@@ -1,8 +1,8 @@
 // Finds routes of the machine, such as those of a VPN, that overlap the pod or Service network.
 import type { ClusterNetworks } from '../../actors/kernel/api/node-desk.ts';
-import { type KernelRoute, routeText } from '../../actors/node/agent/network/foreign-routes.ts';
-import { routeMetric } from '../../actors/node/agent/network/real-routes.ts';
 import { isDefaultRoute } from '../../actors/node/agent/real-machine.ts';
+import { type KernelRoute, routeText } from '../../actors/node/drivers/network/foreign-routes.ts';
+import { routeMetric } from '../../actors/node/drivers/network/real-routes.ts';
 import { NODE_PREFIX } from '../../actors/node/effects.ts';
 import { overlaps, rangesOf } from '../../schemas/ipv4-range.ts';
 import { type Check, missing, ok, type Probe, warning } from './check.ts';

@@ -1,11 +1,11 @@
 // How a node leads the packets of Services, named as kube-proxy names it.
 import type { Command } from 'commander';
-import { SCHEDULERS, type Scheduler } from '../../actors/node/agent/network/ipvs/virtual.ts';
+import { SCHEDULERS, type Scheduler } from '../../actors/node/drivers/network/ipvs/virtual.ts';
 import {
   PROXY_MODES,
   type ProxyChoice,
   type ProxyMode,
-} from '../../actors/node/agent/network/packet-rules.ts';
+} from '../../actors/node/drivers/network/packet-rules.ts';
 import { UsageError } from '../errors.ts';
 
 export interface ProxyFlags {

@@ -1,7 +1,7 @@
 // Undoes a failed or interrupted `up`: only what that start did, never what was there before.
 import { realNodePaths } from '../../actors/node/agent/real-removal.ts';
-import { containerdPaths } from '../../actors/node/agent/runtime/containerd-config.ts';
-import { shimsOf } from '../../actors/node/agent/runtime/processes.ts';
+import { containerdPaths } from '../../actors/node/drivers/runtime/containerd-config.ts';
+import { shimsOf } from '../../actors/node/drivers/runtime/processes.ts';
 import { removeStateFiles, stateFiles } from '../../daemon/state-files.ts';
 import { loadContext, saveContext } from '../context.ts';
 import { type Place, type Plan, placeOf, readPlan, usesExternalServer, writePlan } from './place.ts';

@@ -1,5 +1,5 @@
 // Parses the flags that `up`, `host join` and `node join` share into the settings of a plan.
-import { checkProxy } from '../../actors/node/agent/network/packet-rules.ts';
+import { checkProxy } from '../../actors/node/drivers/network/packet-rules.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type ApiFlags, apiListenOf } from '../gateway/flag.ts';
 import { type ClusterLimitFlags, clusterLimitsOf } from './cluster-limit-flags.ts';

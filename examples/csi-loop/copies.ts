@@ -2,9 +2,9 @@
 // to nothing where the disk shares blocks between files (XFS, Btrfs). Elsewhere only what was ever written is copied.
 import { chmod, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
-import { enlargeImage, loopDevices } from '../../actors/node/agent/storage/real-images.ts';
-import { VolumeProblem } from '../../actors/node/agent/volumes/port.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { enlargeImage, loopDevices } from '../../actors/node/drivers/storage/real-images.ts';
+import { VolumeProblem } from '../../actors/node/drivers/volumes/port.ts';
 
 const COPY_MS = 600_000;
 

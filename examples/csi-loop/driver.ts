@@ -7,16 +7,16 @@ import { mkdir, readdir, rm, stat, statfs } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { csiServices } from '../../actors/node/agent/storage/csi/driver.ts';
-import type { MachineVolume } from '../../actors/node/agent/storage/port.ts';
+import { csiServices } from '../../actors/node/drivers/storage/csi/driver.ts';
+import type { MachineVolume } from '../../actors/node/drivers/storage/port.ts';
 import {
   enlargeImage,
   forgetImage,
   growImage,
   makeImage,
-} from '../../actors/node/agent/storage/real-images.ts';
-import { pathKind } from '../../actors/node/agent/storage/real-kinds.ts';
-import { VolumeProblem } from '../../actors/node/agent/volumes/port.ts';
+} from '../../actors/node/drivers/storage/real-images.ts';
+import { pathKind } from '../../actors/node/drivers/storage/real-kinds.ts';
+import { VolumeProblem } from '../../actors/node/drivers/volumes/port.ts';
 import { bytesOf } from '../../schemas/quantity.ts';
 import { attach, detach, mustBeFree } from './attached.ts';
 import { copyImage, thawAll } from './copies.ts';

@@ -2,7 +2,7 @@
 // machine's power and goes with the lab. To be full it is made as small as what is on it; to be freed, as
 // large as before.
 import { mkdirSync, statfsSync } from 'node:fs';
-import { isMounted, mount } from '../../actors/node/agent/runtime/mounts.ts';
+import { isMounted, mount } from '../../actors/node/drivers/runtime/mounts.ts';
 import { placeOf } from '../../cli/up/place.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { must } from './tools.ts';

@@ -1,7 +1,7 @@
 // The faults a lab has now, in a file, so that they are found again and put back when a machine is plugged
 // in anew. What the file says is carried out as a whole each time.
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { setClock } from './clock.ts';

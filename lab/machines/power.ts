@@ -10,7 +10,7 @@ import {
   signalProcess,
   systemPath,
   withDescendants,
-} from '../../actors/node/agent/runtime/processes.ts';
+} from '../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { namespacePath } from './tools.ts';

@@ -2,7 +2,7 @@
 // killed, stopped where it stands and let go on; what keeps a machine's units alive starts again what was
 // killed. Found in the process table, among those below the machine's init.
 import { basename, join } from 'node:path';
-import { commandLine, signalProcess } from '../../actors/node/agent/runtime/processes.ts';
+import { commandLine, signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
 import { placeOf } from '../../cli/up/place.ts';
 import { roleOf } from '../../cli/up/roles.ts';
 import type { Clock } from '../../messaging/ports.ts';

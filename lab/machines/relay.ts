@@ -9,7 +9,7 @@ import {
   holdsWithin,
   signalProcess,
   systemPath,
-} from '../../actors/node/agent/runtime/processes.ts';
+} from '../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type LabPlan, namespaceOf, placesOf, SWITCH } from './plan.ts';

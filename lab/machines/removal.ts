@@ -2,12 +2,12 @@
 // state the lab was left in, and can be repeated after an interruption.
 import { rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { removeCniCache } from '../../actors/node/agent/network/cni.ts';
-import { cgroupFolders, removeCgroup } from '../../actors/node/agent/runtime/cgroups.ts';
-import { unmountAll } from '../../actors/node/agent/runtime/mounts.ts';
-import { holdsWithin, signalProcess } from '../../actors/node/agent/runtime/processes.ts';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
-import { freeDevices } from '../../actors/node/agent/storage/real-images.ts';
+import { removeCniCache } from '../../actors/node/drivers/network/cni.ts';
+import { cgroupFolders, removeCgroup } from '../../actors/node/drivers/runtime/cgroups.ts';
+import { unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
+import { holdsWithin, signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { freeDevices } from '../../actors/node/drivers/storage/real-images.ts';
 import { namesOf } from '../../cli/up/place.ts';
 import { namesIn, removeIfEmpty } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';

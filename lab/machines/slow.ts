@@ -1,7 +1,7 @@
 // Slow and lossy links: each packet of a machine is held back, or lost, in both directions. By the kernel's
 // netem where it has that, else by a relay between the machine's port and its segment. Asked again it does
 // nothing.
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { type LabPlan, type MachinePlan, namespaceOf, SWITCH } from './plan.ts';
 import { endRelay, relayEnds, relayOf, type Slowness, startRelay } from './relay.ts';

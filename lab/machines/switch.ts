@@ -1,7 +1,7 @@
 // The cables of a lab: a switch in a network namespace of its own, one bridge a segment, a router between
 // them, a link from the box, and a machine's namespace plugged into it. The box's own routes are not
 // touched.
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import {
   boxAddress,

@@ -1,6 +1,6 @@
 // Runs ip, bridge, nft and others on the box or in one of the lab's network namespaces; what fails becomes
 // an operating error with the program's own words.
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
 const NAMESPACES = '/run/netns';

@@ -1,18 +1,22 @@
 // A simulated node: the real agent on a runtime and a disk in memory. Everything but the containers is as on a
 // machine.
 import { type Agent, startAgent } from '../../actors/node/agent/agent.ts';
-import { MemoryNameSockets } from '../../actors/node/agent/dns/memory-sockets.ts';
-import { MemoryFiles } from '../../actors/node/agent/files/memory.ts';
-import type { Prober } from '../../actors/node/agent/probes/port.ts';
 import type { NodeCapacity } from '../../actors/node/agent/promises.ts';
 import type { Note } from '../../actors/node/agent/scope.ts';
-import { MemoryStorage } from '../../actors/node/agent/storage/memory.ts';
-import { memoryRequests } from '../../actors/node/agent/subjects/memory.ts';
-import type { PodAnswer, PodRequest } from '../../actors/node/agent/subjects/port.ts';
-import { MemoryVolumes } from '../../actors/node/agent/volumes/memory.ts';
+import { MemoryNameSockets } from '../../actors/node/drivers/dns/memory-sockets.ts';
+import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
+import type { Prober } from '../../actors/node/drivers/probes/port.ts';
+import {
+  type RuntimeCall,
+  type SimulatedFault,
+  SimulatedRuntime,
+} from '../../actors/node/drivers/simulated/runtime.ts';
+import type { SimulatedImage } from '../../actors/node/drivers/simulated/runtime-images.ts';
+import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
+import { memoryRequests } from '../../actors/node/drivers/subjects/memory.ts';
+import type { PodAnswer, PodRequest } from '../../actors/node/drivers/subjects/port.ts';
+import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import type { World } from '../../messaging/ports.ts';
-import { type RuntimeCall, type SimulatedFault, SimulatedRuntime } from './runtime.ts';
-import type { SimulatedImage } from './runtime-images.ts';
 
 /** A middling machine. */
 export const SIMULATED_CAPACITY: NodeCapacity = { cpuMillis: 8_000, memoryBytes: 32 * 2 ** 30, pods: 110 };

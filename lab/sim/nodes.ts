@@ -2,16 +2,17 @@
 // allows, and the real agent over the simulated container runtime. Both can be killed and started again over what
 // their machine still has.
 import { type Agent, startAgent } from '../../actors/node/agent/agent.ts';
-import { DNS_LIMITS } from '../../actors/node/agent/dns/limits.ts';
-import { MemoryNameSockets } from '../../actors/node/agent/dns/memory-sockets.ts';
-import { MemoryFiles } from '../../actors/node/agent/files/memory.ts';
-import { gatewayAddress } from '../../actors/node/agent/network/gateway.ts';
-import { MemoryPodRoutes } from '../../actors/node/agent/network/memory-routes.ts';
-import type { PodRoute } from '../../actors/node/agent/network/routes.ts';
-import { MemoryPacketRules } from '../../actors/node/agent/proxy/memory-rules.ts';
-import type { ContainerStatus } from '../../actors/node/agent/runtime/port.ts';
-import { MemoryStorage } from '../../actors/node/agent/storage/memory.ts';
-import { MemoryVolumes } from '../../actors/node/agent/volumes/memory.ts';
+import { DNS_LIMITS } from '../../actors/node/drivers/dns/limits.ts';
+import { MemoryNameSockets } from '../../actors/node/drivers/dns/memory-sockets.ts';
+import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
+import { gatewayAddress } from '../../actors/node/drivers/network/gateway.ts';
+import { MemoryPodRoutes } from '../../actors/node/drivers/network/memory-routes.ts';
+import type { PodRoute } from '../../actors/node/drivers/network/routes.ts';
+import { MemoryPacketRules } from '../../actors/node/drivers/proxy/memory-rules.ts';
+import type { ContainerStatus } from '../../actors/node/drivers/runtime/port.ts';
+import { SimulatedRuntime } from '../../actors/node/drivers/simulated/runtime.ts';
+import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
+import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import { POD_NETWORK } from '../../actors/node/effects.ts';
 import { decode, HEADER } from '../../messaging/envelope.ts';
 import { keyOf } from '../../messaging/identity.ts';
@@ -21,7 +22,6 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { AgentModel, type AgentWitness, Machine } from './agent-model.ts';
 import { ProcessClock } from './clock.ts';
 import type { ProcessOptions, SimProcess } from './process.ts';
-import { SimulatedRuntime } from './runtime.ts';
 import type { Led } from './service-checks.ts';
 import { IMAGE } from './shapes.ts';
 import type { StorageChecks } from './storage-checks.ts';

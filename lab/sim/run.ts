@@ -1,6 +1,6 @@
 // Runs one seed from beginning to end and says what came of it: a digest when all held, or which invariant broke, when,
 // and how to see it again.
-import { routesWanted } from '../../actors/node/agent/network/routes.ts';
+import { routesWanted } from '../../actors/node/drivers/network/routes.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

@@ -2,8 +2,8 @@
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import type { CgroupBounds } from '../../actors/node/agent/ports.ts';
-import { MemoryCgroups } from '../../actors/node/agent/runtime/memory-cgroups.ts';
-import { podCgroups } from '../../actors/node/agent/runtime/pod-cgroups.ts';
+import { MemoryCgroups } from '../../actors/node/drivers/runtime/memory-cgroups.ts';
+import { podCgroups } from '../../actors/node/drivers/runtime/pod-cgroups.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 const GROUP = `/troupe-spec-${process.pid}`;

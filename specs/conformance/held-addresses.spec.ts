@@ -1,9 +1,9 @@
 // One body for both sides of the HeldAddresses port: what a machine answers for beside its own addresses. The real side
 // works in network namespaces of its own with real sockets, so it needs root and changes nothing of the machine.
-import { HELD_SECONDS, MemoryHeldAddresses } from '../../actors/node/agent/network/held-addresses.ts';
-import { deviceOf } from '../../actors/node/agent/network/ipvs/device.ts';
-import { RealHeldAddresses } from '../../actors/node/agent/network/real-held-addresses.ts';
-import { routeMetric } from '../../actors/node/agent/network/real-routes.ts';
+import { HELD_SECONDS, MemoryHeldAddresses } from '../../actors/node/drivers/network/held-addresses.ts';
+import { deviceOf } from '../../actors/node/drivers/network/ipvs/device.ts';
+import { RealHeldAddresses } from '../../actors/node/drivers/network/real-held-addresses.ts';
+import { routeMetric } from '../../actors/node/drivers/network/real-routes.ts';
 import { ADDRESS, BRIDGE, type KernelWorld, kernelWorld, OWN, PORT } from '../support/packet-world.ts';
 import { portRoute, routesById } from '../support/port-routes.ts';
 import { until } from '../support/real-cluster.ts';

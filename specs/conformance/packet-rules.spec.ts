@@ -3,11 +3,11 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Masquerade } from '../../actors/node/agent/network/masquerade.ts';
-import { tableOf } from '../../actors/node/agent/network/nftables/frame.ts';
-import { RealPacketRules, removePacketRules } from '../../actors/node/agent/network/nftables/real-rules.ts';
-import { NodeRules } from '../../actors/node/agent/network/node-rules.ts';
-import type { Run } from '../../actors/node/agent/network/real-routes.ts';
+import { Masquerade } from '../../actors/node/drivers/network/masquerade.ts';
+import { tableOf } from '../../actors/node/drivers/network/nftables/frame.ts';
+import { RealPacketRules, removePacketRules } from '../../actors/node/drivers/network/nftables/real-rules.ts';
+import { NodeRules } from '../../actors/node/drivers/network/node-rules.ts';
+import type { Run } from '../../actors/node/drivers/network/real-routes.ts';
 import {
   all,
   counted,

@@ -1,10 +1,10 @@
 // One body for both sides of the PodRoutes port. The real side works in a network namespace of its own, so
 // it needs root and changes nothing of the machine.
-import { MemoryPodRoutes } from '../../actors/node/agent/network/memory-routes.ts';
-import { RealPodRoutes, type Run } from '../../actors/node/agent/network/real-routes.ts';
-import type { PodRoute, PodRoutes } from '../../actors/node/agent/network/routes.ts';
-import { vxlanDevice, vxlanIdentifier, vxlanMac } from '../../actors/node/agent/network/vxlan.ts';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { MemoryPodRoutes } from '../../actors/node/drivers/network/memory-routes.ts';
+import { RealPodRoutes, type Run } from '../../actors/node/drivers/network/real-routes.ts';
+import type { PodRoute, PodRoutes } from '../../actors/node/drivers/network/routes.ts';
+import { vxlanDevice, vxlanIdentifier, vxlanMac } from '../../actors/node/drivers/network/vxlan.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 // Many small programs are run, each of which takes its time on a busy machine.

@@ -2,15 +2,20 @@
 import { mkdtemp, open, readdir, readFile, rm, stat, statfs, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { mountsBelow } from '../../actors/node/agent/runtime/mounts.ts';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
-import { MemoryStorage } from '../../actors/node/agent/storage/memory.ts';
-import { LOCAL_PATH, LOOP, type MachineVolume, type Storage } from '../../actors/node/agent/storage/port.ts';
-import { openStorage } from '../../actors/node/agent/storage/real.ts';
-import { freeDevices } from '../../actors/node/agent/storage/real-images.ts';
-import { MemoryVolumes } from '../../actors/node/agent/volumes/memory.ts';
-import type { Volumes } from '../../actors/node/agent/volumes/port.ts';
-import { openVolumes, removeVolumes } from '../../actors/node/agent/volumes/real.ts';
+import { mountsBelow } from '../../actors/node/drivers/runtime/mounts.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
+import {
+  LOCAL_PATH,
+  LOOP,
+  type MachineVolume,
+  type Storage,
+} from '../../actors/node/drivers/storage/port.ts';
+import { openStorage } from '../../actors/node/drivers/storage/real.ts';
+import { freeDevices } from '../../actors/node/drivers/storage/real-images.ts';
+import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
+import type { Volumes } from '../../actors/node/drivers/volumes/port.ts';
+import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import type { VolumeSource } from '../../actors/volume/protocol.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 import { describeReal, selectSides } from '../support/sides.ts';

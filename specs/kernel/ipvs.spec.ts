@@ -1,10 +1,10 @@
 // Services led by ip_vs, with our table of nftables beside it, in a kernel that has both: where packets go, who leads
 // them, and what is left of it.
-import { IpvsKernel } from '../../actors/node/agent/network/ipvs/kernel.ts';
-import { IpvsPacketRules } from '../../actors/node/agent/network/ipvs/real-rules.ts';
-import { removePacketRules } from '../../actors/node/agent/network/nftables/real-rules.ts';
-import { packetRules } from '../../actors/node/agent/network/packet-rules.ts';
-import type { Run } from '../../actors/node/agent/network/real-routes.ts';
+import { IpvsKernel } from '../../actors/node/drivers/network/ipvs/kernel.ts';
+import { IpvsPacketRules } from '../../actors/node/drivers/network/ipvs/real-rules.ts';
+import { removePacketRules } from '../../actors/node/drivers/network/nftables/real-rules.ts';
+import { packetRules } from '../../actors/node/drivers/network/packet-rules.ts';
+import type { Run } from '../../actors/node/drivers/network/real-routes.ts';
 import {
   all,
   counted,

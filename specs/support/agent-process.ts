@@ -2,12 +2,12 @@
 // come and reports go as messages of the parent process.
 import { join } from 'node:path';
 import { startAgent } from '../../actors/node/agent/agent.ts';
-import { openFiles } from '../../actors/node/agent/files/real.ts';
-import { realProber } from '../../actors/node/agent/probes/real.ts';
-import { connectCri } from '../../actors/node/agent/runtime/cri.ts';
-import { podCgroups } from '../../actors/node/agent/runtime/pod-cgroups.ts';
-import { openStorage } from '../../actors/node/agent/storage/real.ts';
-import { openVolumes } from '../../actors/node/agent/volumes/real.ts';
+import { openFiles } from '../../actors/node/drivers/files/real.ts';
+import { realProber } from '../../actors/node/drivers/probes/real.ts';
+import { connectCri } from '../../actors/node/drivers/runtime/cri.ts';
+import { podCgroups } from '../../actors/node/drivers/runtime/pod-cgroups.ts';
+import { openStorage } from '../../actors/node/drivers/storage/real.ts';
+import { openVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import { memoryNetwork } from '../../messaging/memory/network.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { systemRandom } from '../../messaging/system/random.ts';

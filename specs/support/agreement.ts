@@ -1,10 +1,10 @@
 // Whether a lab's cluster has settled: what its records say, what containerd has on each node, and what a user was told
 // agree. What does not is said in words.
 import { join } from 'node:path';
-import { containerdPaths } from '../../actors/node/agent/runtime/containerd-config.ts';
-import { connectCri } from '../../actors/node/agent/runtime/cri.ts';
-import type { Runtime } from '../../actors/node/agent/runtime/port.ts';
 import { LABEL } from '../../actors/node/agent/scope.ts';
+import { containerdPaths } from '../../actors/node/drivers/runtime/containerd-config.ts';
+import { connectCri } from '../../actors/node/drivers/runtime/cri.ts';
+import type { Runtime } from '../../actors/node/drivers/runtime/port.ts';
 import { placeOf } from '../../cli/up/place.ts';
 import { isReady } from '../../cli/up/ready.ts';
 import { placesOf } from '../../lab/machines/plan.ts';

@@ -2,8 +2,8 @@
 // what the driver has done before the agent hears of it.
 import { join } from 'node:path';
 import { credentials, type Server, status } from '@grpc/grpc-js';
-import { csiServices } from '../../actors/node/agent/storage/csi/driver.ts';
-import { VolumeProblem } from '../../actors/node/agent/volumes/port.ts';
+import { csiServices } from '../../actors/node/drivers/storage/csi/driver.ts';
+import { VolumeProblem } from '../../actors/node/drivers/volumes/port.ts';
 import { type Calls, type Message, serve } from '../../examples/csi-loop/server.ts';
 
 export interface RelayOptions {

@@ -1,7 +1,7 @@
 // Cuts a process off: nothing that it sends over TCP arrives and nothing reaches it, though it goes on running. By
 // packet filter, on the ports of this one process and nothing else.
 import { readdir, readFile, readlink } from 'node:fs/promises';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 
 /** `newPorts`: where nobody but it will want a new connection while it is cut off. Resolves to the way to heal it. */
 export async function cutOff(pid: number, newPorts: readonly number[]): Promise<() => Promise<void>> {

@@ -2,12 +2,15 @@
 // mailboxes of nodes and pods over the memory network, and records what it was told.
 
 import { type AgentOptions, startAgent } from '../../actors/node/agent/agent.ts';
-import { MemoryFiles } from '../../actors/node/agent/files/memory.ts';
-import type { Runtime } from '../../actors/node/agent/runtime/port.ts';
-import { MemoryStorage } from '../../actors/node/agent/storage/memory.ts';
-import { MemoryVolumes } from '../../actors/node/agent/volumes/memory.ts';
+import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
+import type { Runtime } from '../../actors/node/drivers/runtime/port.ts';
+import {
+  SimulatedRuntime,
+  type SimulatedRuntimeOptions,
+} from '../../actors/node/drivers/simulated/runtime.ts';
+import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
+import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import type { NodeReported } from '../../actors/node/protocol.ts';
-import { SimulatedRuntime, type SimulatedRuntimeOptions } from '../../lab/sim/runtime.ts';
 import { answerOf, decode, encode, respondError } from '../../messaging/envelope.ts';
 import type { MessageFate } from '../../messaging/memory/faults.ts';
 import { ManualClock } from '../../messaging/memory/manual-clock.ts';

@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import type { Duplex } from 'node:stream';
 import { WebSocket } from 'ws';
-import type { SimulatedProgram } from '../../lab/sim/runtime-streams.ts';
+import type { SimulatedProgram } from '../../actors/node/drivers/simulated/runtime-streams.ts';
 import { SpdyConnection } from '../../messaging/spdy/connection.ts';
 import { type ClusterGateway, type SpecGateway, startSpecGateway } from './gateway.ts';
 import { EXECUTED } from './simulated-programs.ts';

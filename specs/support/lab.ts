@@ -3,8 +3,8 @@
 import { existsSync } from 'node:fs';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
-import { cgroupFolders } from '../../actors/node/agent/runtime/cgroups.ts';
-import { type ProgramResult, runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups.ts';
+import { type ProgramResult, runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { loadContext } from '../../cli/context.ts';
 import { namesOf } from '../../cli/up/place.ts';
 import { readLab } from '../../lab/machines/lab.ts';

@@ -2,10 +2,10 @@
 // specs in which several machines, or a machine and its successor, are one node.
 import { type Agent, startAgent } from '../../actors/node/agent/agent.ts';
 import type { AgentOptions } from '../../actors/node/agent/agent-options.ts';
-import { MemoryFiles } from '../../actors/node/agent/files/memory.ts';
-import { MemoryStorage } from '../../actors/node/agent/storage/memory.ts';
-import { MemoryVolumes } from '../../actors/node/agent/volumes/memory.ts';
-import { SimulatedRuntime } from '../../lab/sim/runtime.ts';
+import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
+import { SimulatedRuntime } from '../../actors/node/drivers/simulated/runtime.ts';
+import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
+import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import type { Clock, Random, World } from '../../messaging/ports.ts';
 
 /** What machines stand in: a kernel's world, or a real one. */

@@ -1,7 +1,7 @@
 // What busybox does in specs of streams, as the simulated runtime has it.
-import { simulatedError } from '../../lab/sim/runtime-errors.ts';
-import type { SimulatedRun } from '../../lab/sim/runtime-images.ts';
-import type { SimulatedProgram } from '../../lab/sim/runtime-streams.ts';
+import { simulatedError } from '../../actors/node/drivers/simulated/runtime-errors.ts';
+import type { SimulatedRun } from '../../actors/node/drivers/simulated/runtime-images.ts';
+import type { SimulatedProgram } from '../../actors/node/drivers/simulated/runtime-streams.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 
 const clock = systemClock();

@@ -5,13 +5,13 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { openFiles } from '../../actors/node/agent/files/real.ts';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
 import type { Files } from '../../actors/node/agent/ports.ts';
 import { Attachments } from '../../actors/node/agent/storage/attachments.ts';
-import type { MachineVolume } from '../../actors/node/agent/storage/port.ts';
-import { openStorage } from '../../actors/node/agent/storage/real.ts';
-import { openVolumes } from '../../actors/node/agent/volumes/real.ts';
+import { openFiles } from '../../actors/node/drivers/files/real.ts';
+import type { MachineVolume } from '../../actors/node/drivers/storage/port.ts';
+import { openStorage } from '../../actors/node/drivers/storage/real.ts';
+import { openVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const PROGRAMS = ['mkfs.ext4', 'fallocate', 'losetup', 'e2fsck', 'mount', 'umount'];

@@ -2,7 +2,7 @@
 // what such specs do again and again.
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { placesOf } from '../../lab/machines/plan.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

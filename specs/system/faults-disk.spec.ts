@@ -2,7 +2,7 @@
 // again, without anybody's help, and `down` empties the disk. Another name than the default, which no flag repeats.
 import { rm } from 'node:fs/promises';
 import path from 'node:path';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { placeOf } from '../../cli/up/place.ts';
 import { troupe, until } from '../support/real-cluster.ts';
 

@@ -2,7 +2,7 @@
 // full disk. Each is a condition that users see, and nothing is lost. One cluster for all, as a user's is.
 import { mkdir, readFile } from 'node:fs/promises';
 import path from 'node:path';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import {
   busybox,

@@ -3,12 +3,12 @@
 import { mkdir, mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { mount, unmount } from '../../actors/node/agent/runtime/mounts.ts';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
-import { LOOP, type MachineVolume, type Storage } from '../../actors/node/agent/storage/port.ts';
-import { openStorage } from '../../actors/node/agent/storage/real.ts';
-import type { Volumes } from '../../actors/node/agent/volumes/port.ts';
-import { openVolumes, removeVolumes } from '../../actors/node/agent/volumes/real.ts';
+import { mount, unmount } from '../../actors/node/drivers/runtime/mounts.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { LOOP, type MachineVolume, type Storage } from '../../actors/node/drivers/storage/port.ts';
+import { openStorage } from '../../actors/node/drivers/storage/real.ts';
+import type { Volumes } from '../../actors/node/drivers/volumes/port.ts';
+import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const MIB = 2 ** 20;

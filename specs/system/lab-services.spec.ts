@@ -2,7 +2,7 @@
 // stays on a node, how soon packets follow a change, a thousand Services, and that nothing is lost when pods are replaced,
 // the packet filter is emptied or an agent is killed.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hasWaiting } from '../../actors/node/agent/network/real-arrivals.ts';
+import { hasWaiting } from '../../actors/node/drivers/network/real-arrivals.ts';
 import { gatewayOf } from '../../lab/machines/plan.ts';
 import { type SpecLab, SWITCH, startLab } from '../support/lab.ts';
 import { LabPeers, PEER_PORT } from '../support/lab-peers.ts';

@@ -1,7 +1,7 @@
 // Starting, stopping and erasing clusters in directories that also hold the user's files.
 import * as fs from 'node:fs';
 import { join } from 'node:path';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { placeOf, readPlan } from '../../cli/up/place.ts';
 import { roleProcesses } from '../../cli/up/roles.ts';
 import { startNatsServer } from '../../messaging/server/index.ts';

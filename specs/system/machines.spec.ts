@@ -1,7 +1,7 @@
 // Two machines as people have them: a VPN route to 10.0.0.0/8, Docker's FORWARD policy, and on the first one
 // containerd 2.x beside the distribution's crun. The tests build on each other.
 import path from 'node:path';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { type IsolatedMachine, MIRROR, startIsolatedMachine } from '../support/isolated-machine.ts';
 import { busybox } from '../support/real-cluster.ts';
 

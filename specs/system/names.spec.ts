@@ -1,8 +1,8 @@
 // Names on a real machine: asked with dig from the node and with nslookup from pods, by UDP and TCP, as endpoints change,
 // with NATS away and after the agent was killed.
-import { DNS_LIMITS } from '../../actors/node/agent/dns/limits.ts';
-import { RealNameSockets } from '../../actors/node/agent/dns/real-sockets.ts';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { DNS_LIMITS } from '../../actors/node/drivers/dns/limits.ts';
+import { RealNameSockets } from '../../actors/node/drivers/dns/real-sockets.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -4,7 +4,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { loadContext } from '../../cli/context.ts';
 import { connectFrom } from '../../cli/up/connect.ts';
 import { placeOf } from '../../cli/up/place.ts';

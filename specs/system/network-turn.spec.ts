@@ -1,5 +1,5 @@
 // Nodes on one machine choose their ranges of pod addresses one after the other.
-import { takeTurn } from '../../actors/node/agent/network/turn.ts';
+import { takeTurn } from '../../actors/node/drivers/network/turn.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const shared = { clock: systemClock(), trace: silentTrace, name: `troupe-turn-spec-${process.pid}` };

@@ -1,9 +1,9 @@
 // The network for pods of a real node, as the network plugin finds it: of the node's range, also when that changes.
 import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { bridgeName, cniConfDir } from '../../actors/node/agent/network/cni.ts';
-import { RealPodNetwork, removePodNetwork } from '../../actors/node/agent/network/real-network.ts';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
+import { bridgeName, cniConfDir } from '../../actors/node/drivers/network/cni.ts';
+import { RealPodNetwork, removePodNetwork } from '../../actors/node/drivers/network/real-network.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 
 test('a node that gets another range gives addresses of that one only, and keeps its own beside any pod', async () => {
   const directory = await mkdtemp('/tmp/troupe-network-');

@@ -2,8 +2,8 @@
 // and of local storage.
 import { readFile } from 'node:fs/promises';
 import path from 'node:path';
-import { cgroupFolders } from '../../actors/node/agent/runtime/cgroups.ts';
-import { podCgroups } from '../../actors/node/agent/runtime/pod-cgroups.ts';
+import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups.ts';
+import { podCgroups } from '../../actors/node/drivers/runtime/pod-cgroups.ts';
 import { namesOf } from '../../cli/up/place.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

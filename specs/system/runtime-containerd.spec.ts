@@ -2,14 +2,14 @@
 import { spawn } from 'node:child_process';
 import { mkdir, readFile, readlink, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { removeCgroup } from '../../actors/node/agent/runtime/cgroups.ts';
-import { startContainerd } from '../../actors/node/agent/runtime/containerd.ts';
-import { containerdPaths } from '../../actors/node/agent/runtime/containerd-config.ts';
-import { endingLostSandboxes } from '../../actors/node/agent/runtime/lost-sandboxes.ts';
-import type { SandboxConfig } from '../../actors/node/agent/runtime/port.ts';
-import { commandLine, holdsWithin, shimsOf } from '../../actors/node/agent/runtime/processes.ts';
-import { runProgram } from '../../actors/node/agent/runtime/programs.ts';
-import { endStrayShims } from '../../actors/node/agent/runtime/stray-shims.ts';
+import { removeCgroup } from '../../actors/node/drivers/runtime/cgroups.ts';
+import { startContainerd } from '../../actors/node/drivers/runtime/containerd.ts';
+import { containerdPaths } from '../../actors/node/drivers/runtime/containerd-config.ts';
+import { endingLostSandboxes } from '../../actors/node/drivers/runtime/lost-sandboxes.ts';
+import type { SandboxConfig } from '../../actors/node/drivers/runtime/port.ts';
+import { commandLine, holdsWithin, shimsOf } from '../../actors/node/drivers/runtime/processes.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { endStrayShims } from '../../actors/node/drivers/runtime/stray-shims.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { type RealRuntime, startRealRuntime } from '../support/real-runtime.ts';
 

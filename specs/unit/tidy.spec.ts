@@ -30,18 +30,18 @@ const ADAPTERS = [
   'messaging/system/',
   'messaging/nats/',
   'messaging/server/',
-  'actors/node/agent/runtime/',
-  'actors/node/agent/network/',
-  'actors/node/agent/files/real',
-  'actors/node/agent/volumes/real',
-  'actors/node/agent/storage/real',
-  'actors/node/agent/storage/csi/',
-  'actors/node/agent/probes/real',
-  'actors/node/agent/subjects/real',
-  'actors/node/agent/disk/real',
-  'actors/node/agent/dns/real',
-  'actors/node/agent/health/real',
-  'actors/node/agent/pressure/real',
+  'actors/node/drivers/runtime/',
+  'actors/node/drivers/network/',
+  'actors/node/drivers/files/real',
+  'actors/node/drivers/volumes/real',
+  'actors/node/drivers/storage/real',
+  'actors/node/drivers/storage/csi/',
+  'actors/node/drivers/probes/real',
+  'actors/node/drivers/subjects/real',
+  'actors/node/drivers/disk/real',
+  'actors/node/drivers/dns/real',
+  'actors/node/drivers/health/real',
+  'actors/node/drivers/pressure/real',
   'actors/node/agent/real',
   'lab/registry/',
   'lab/machines/',
@@ -54,7 +54,7 @@ const ADAPTERS = [
 ];
 
 /** Folders whose files speak gRPC. */
-const GRPC = ['actors/node/agent/runtime/', 'actors/node/agent/storage/csi/', 'examples/'];
+const GRPC = ['actors/node/drivers/runtime/', 'actors/node/drivers/storage/csi/', 'examples/'];
 
 /** Folders whose files may print. */
 const PRINTERS = ['examples/kinds/', 'cli/', 'bench/', 'specs/'];

@@ -1,13 +1,13 @@
 // After a crash of the agent: what it kept on disk and what the runtime remembers, put together again. Nothing that
 // runs is touched. What neither explains is only named here; whether it goes is decided when the API has answered.
 
+import { type Container, runtimeErrorKind, type Sandbox } from '../drivers/runtime/port.ts';
 import { observed } from './container/effects.ts';
 import type { Observation } from './container/run.ts';
 import { sandboxFound } from './pod/effects.ts';
 import type { FoundContainer, FoundPod } from './pod/found.ts';
 import { isUid, readAllKept } from './pod/kept.ts';
 import type { Roster } from './roster.ts';
-import { type Container, runtimeErrorKind, type Sandbox } from './runtime/port.ts';
 import { ANNOTATION, LABEL, type NodeScope } from './scope.ts';
 import { POD_FOLDERS } from './volumes/sources.ts';
 

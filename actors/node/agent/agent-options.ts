@@ -1,28 +1,28 @@
 // What an agent is given: its ports to the machine and the cluster, what the machine has, and its bounds. Absent
 // parts are left out or take the default that is named here.
 import type { World } from '../../../messaging/ports.ts';
-import type { NameSockets } from './dns/port.ts';
-import type { HealthDoors } from './health/port.ts';
+import type { NameSockets } from '../drivers/dns/port.ts';
+import type { HealthDoors } from '../drivers/health/port.ts';
+import type { HeldAddresses } from '../drivers/network/held-addresses.ts';
+import type { PodRoutes } from '../drivers/network/routes.ts';
+import type { Prober } from '../drivers/probes/port.ts';
+import type { PacketRules } from '../drivers/proxy/port.ts';
+import type { Runtime } from '../drivers/runtime/port.ts';
+import type { Storage } from '../drivers/storage/port.ts';
+import type { PodRequests } from '../drivers/subjects/port.ts';
+import type { Volumes } from '../drivers/volumes/port.ts';
 import type { ImageThresholds } from './images/thresholds.ts';
 import type { AgentLimits } from './limits.ts';
 import type { MachineIdentity } from './membership.ts';
-import type { HeldAddresses } from './network/held-addresses.ts';
-import type { PodRoutes } from './network/routes.ts';
 import type { Resolver } from './pod/dns.ts';
 import type { Cgroups, DiskUsage, Files, MachineLevels } from './ports.ts';
 import type { Threshold } from './pressure/thresholds.ts';
-import type { Prober } from './probes/port.ts';
 import type { NodeCapacity } from './promises.ts';
 import type { Arrivals } from './proxy/arrivals.ts';
-import type { PacketRules } from './proxy/port.ts';
 import type { NodeAddress, NodeInfo } from './registration.ts';
 import type { Reserved } from './reserved.ts';
-import type { Runtime } from './runtime/port.ts';
 import type { Note } from './scope.ts';
-import type { Storage } from './storage/port.ts';
-import type { PodRequests } from './subjects/port.ts';
 import type { MachineUse } from './usage.ts';
-import type { Volumes } from './volumes/port.ts';
 
 export interface AgentOptions {
   readonly world: World;

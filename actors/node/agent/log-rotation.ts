@@ -2,13 +2,13 @@
 // are removed. What was begun before a crash is finished at the next look: a log that is missing although its container
 // runs was put aside and not opened anew. It tells readers when files change their names, and never touches a line.
 
+import { runtimeErrorKind } from '../drivers/runtime/port.ts';
 import { logPathOf } from './container/config.ts';
 import type { ContainerUnit } from './container/unit.ts';
 import { logPartsOf, partPath, runOfLog } from './log-parts.ts';
 import { logFolderOf } from './pod/sandbox.ts';
 import type { PodWorker } from './pod/worker.ts';
 import type { Roster } from './roster.ts';
-import { runtimeErrorKind } from './runtime/port.ts';
 import type { NodeScope } from './scope.ts';
 
 /** What a reader of a log has to know of its rotation. */

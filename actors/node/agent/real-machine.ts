@@ -3,9 +3,9 @@
 import { readFile } from 'node:fs/promises';
 import { arch, availableParallelism, hostname, networkInterfaces, release, totalmem } from 'node:os';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { runProgram } from '../drivers/runtime/programs.ts';
 import type { NodeCapacity } from './promises.ts';
 import type { NodeInfo } from './registration.ts';
-import { runProgram } from './runtime/programs.ts';
 import type { MachineUse } from './usage.ts';
 
 /** As many as Kubernetes puts on a node. */

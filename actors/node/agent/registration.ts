@@ -9,12 +9,12 @@ import { formatBytes } from '../../../schemas/quantity.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { backOff } from '../../kernel/limits.ts';
 import { volumeLimitKey } from '../../volume/protocol.ts';
+import type { Storage } from '../drivers/storage/port.ts';
 import { Delivery } from './delivery.ts';
 import type { ReportedImages } from './images/report.ts';
 import type { AgentLimits } from './limits.ts';
 import type { Pressure } from './pressure/thresholds.ts';
 import type { NodeCapacity } from './promises.ts';
-import type { Storage } from './storage/port.ts';
 import type { Wire } from './wire.ts';
 
 export interface NodeAddress {

@@ -2,9 +2,9 @@
 // and now and then everything is listed and compared, so nothing is ever missed for good. containerd may announce an
 // exit before anybody listens again, and list the container as running a moment longer: so it is soon asked again.
 import type { Timer } from '../../../messaging/ports.ts';
+import type { Runtime } from '../drivers/runtime/port.ts';
 import { type Remembered, remembered } from './adoption.ts';
 import type { Roster } from './roster.ts';
-import type { Runtime } from './runtime/port.ts';
 import type { NodeScope } from './scope.ts';
 
 export interface ListenOptions {

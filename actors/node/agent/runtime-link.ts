@@ -4,8 +4,8 @@ import { asTroupeError } from '../../../messaging/envelope.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { backOff } from '../../kernel/limits.ts';
+import { type Runtime, runtimeErrorKind } from '../drivers/runtime/port.ts';
 import type { AgentLimits } from './limits.ts';
-import { type Runtime, runtimeErrorKind } from './runtime/port.ts';
 
 /** Undefined: all is well. Otherwise why not, in words. */
 export type RuntimeTrouble = string | undefined;

@@ -4,6 +4,8 @@ import type { Pod } from '../../../schemas/pod/kind.ts';
 import { Stepper } from '../../kernel/activation/step.ts';
 import type { Involved } from '../../kernel/events/similar-notes.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
+import type { Prober } from '../drivers/probes/port.ts';
+import type { Volumes } from '../drivers/volumes/port.ts';
 import type { Announce } from './announcing.ts';
 import { containerMachine } from './container/machine.ts';
 import type { ContainerContext } from './container/run.ts';
@@ -14,13 +16,11 @@ import type { PodContext, SandboxFound } from './pod/events.ts';
 import { podMachine } from './pod/machine.ts';
 import type { Cgroups, Files } from './ports.ts';
 import { type ProbeContext, probeMachine } from './probes/machine.ts';
-import type { Prober } from './probes/port.ts';
 import type { NodeCapacity } from './promises.ts';
 import type { References } from './references/port.ts';
 import type { RuntimeLink } from './runtime-link.ts';
 import type { ServiceView } from './services/port.ts';
 import type { Attachments } from './storage/attachments.ts';
-import type { Volumes } from './volumes/port.ts';
 
 export type Note = (involved: Involved, occurrence: Occurrence) => void;
 

@@ -3,13 +3,13 @@
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import { addQuantities } from '../../../schemas/quantity.ts';
 import { limitOf } from '../../pod/amounts.ts';
+import type { ContainerStats } from '../drivers/runtime/port.ts';
 import { containersOf } from './pod/containers.ts';
 import { evict, isEnding } from './pod/eviction.ts';
 import { logFolderOf } from './pod/sandbox.ts';
 import type { PodWorker } from './pod/worker.ts';
 import type { Files } from './ports.ts';
 import type { Roster } from './roster.ts';
-import type { ContainerStats } from './runtime/port.ts';
 import { LABEL, type NodeScope } from './scope.ts';
 
 const STORAGE = 'ephemeral-storage';

@@ -2,11 +2,11 @@
 // NATS subjects. Puts the parts together, each where the machine has what it needs; each is in a file of its own.
 import { NO_BALANCING } from '../../../schemas/node.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
+import { NameServer } from '../drivers/dns/name-server.ts';
+import { gatewayAddress } from '../drivers/network/gateway.ts';
+import { Peers } from '../drivers/network/peers.ts';
 import type { AgentOptions } from './agent-options.ts';
-import { NameServer } from './dns/name-server.ts';
 import { HealthChecks } from './health/checks.ts';
-import { gatewayAddress } from './network/gateway.ts';
-import { Peers } from './network/peers.ts';
 import type { SandboxFound } from './pod/events.ts';
 import { Announcer } from './proxy/announcer.ts';
 import { type Arrivals, untilTaken } from './proxy/arrivals.ts';

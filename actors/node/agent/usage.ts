@@ -1,8 +1,8 @@
 // What this node and its containers use, measured only while somebody asks: two looks at the counters a moment apart
 // give the processor time in use. Whoever asks again soon gets the same answer; whoever asks meanwhile waits for it.
 import type { NodeUse } from '../../../schemas/usage.ts';
+import type { ContainerStats } from '../drivers/runtime/port.ts';
 import type { Roster } from './roster.ts';
-import type { ContainerStats } from './runtime/port.ts';
 import { LABEL, type NodeScope } from './scope.ts';
 import { storageOf } from './storage.ts';
 

@@ -1,5 +1,5 @@
 // The runtime and route checks of `doctor`, `up` and `node join`, on described machines.
-import { routeMetric } from '../../../actors/node/agent/network/real-routes.ts';
+import { routeMetric } from '../../../actors/node/drivers/network/real-routes.ts';
 import type { Check, Probe } from '../../../cli/doctor/check.ts';
 import { nodeChecks } from '../../../cli/doctor/preflight.ts';
 import { systemClock } from '../../../messaging/system/index.ts';

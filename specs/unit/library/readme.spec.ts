@@ -38,10 +38,14 @@ beforeAll(async () => {
     'false',
   ];
   await run(process.execPath, [compiler, ...options], ROOT);
-  await run('cp', ['actors/node/agent/runtime/cri.proto', join(dist, 'actors/node/agent/runtime/')], ROOT);
   await run(
     'cp',
-    ['actors/node/agent/runtime/containerd-events.proto', join(dist, 'actors/node/agent/runtime/')],
+    ['actors/node/drivers/runtime/cri.proto', join(dist, 'actors/node/drivers/runtime/')],
+    ROOT,
+  );
+  await run(
+    'cp',
+    ['actors/node/drivers/runtime/containerd-events.proto', join(dist, 'actors/node/drivers/runtime/')],
     ROOT,
   );
   const tsconfig = {

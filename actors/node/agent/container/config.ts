@@ -2,10 +2,10 @@
 // thrown as a ConfigProblem, which users see as CreateContainerConfigError.
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
+import type { ContainerConfig } from '../../drivers/runtime/port.ts';
 import { containerBounds } from '../pod/bounds.ts';
 import { oomScoreAdjustOf } from '../pod/qos.ts';
 import { namespacesOf, podLabels } from '../pod/sandbox.ts';
-import type { ContainerConfig } from '../runtime/port.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { volumeDevices } from '../volumes/mounts.ts';
 import { type Environment, expandVariables } from './environment.ts';

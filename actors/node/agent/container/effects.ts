@@ -6,11 +6,16 @@ import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Container as ContainerSpec } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Effect } from '../../../kernel/activation/step.ts';
+import {
+  type ContainerStatus,
+  type Mount,
+  runtimeErrorKind,
+  type SandboxConfig,
+} from '../../drivers/runtime/port.ts';
 import { ensureImage, imageOf } from '../images/ensure.ts';
 import type { PodPlace } from '../pod/downward.ts';
 import type { Watched } from '../probes/probes.ts';
 import type { RememberedReferences } from '../references/remembered.ts';
-import { type ContainerStatus, type Mount, runtimeErrorKind, type SandboxConfig } from '../runtime/port.ts';
 import type { NodeScope } from '../scope.ts';
 import { messageOf } from '../volumes/termination.ts';
 import { containerConfig } from './config.ts';

@@ -4,9 +4,9 @@
 import { hasHealthPort } from '../../../../schemas/service/defaults.ts';
 import { isStaying } from '../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../schemas/service/kind.ts';
+import type { HealthAnswer, HealthDoor, HealthDoors } from '../../drivers/health/port.ts';
 import { Delivery } from '../delivery.ts';
 import { type NodeScope, nodeReference } from '../scope.ts';
-import type { HealthAnswer, HealthDoor, HealthDoors } from './port.ts';
 
 type Surroundings = Pick<NodeScope, 'node' | 'services' | 'clock' | 'trace' | 'note' | 'limits'>;
 

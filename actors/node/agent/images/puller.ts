@@ -4,8 +4,8 @@
 
 import type { Clock } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
+import { type PullProgress, type RegistryAuth, runtimeErrorKind } from '../../drivers/runtime/port.ts';
 import type { AgentLimits } from '../limits.ts';
-import { type PullProgress, type RegistryAuth, runtimeErrorKind } from '../runtime/port.ts';
 import type { RuntimeLink } from '../runtime-link.ts';
 
 export interface PullOrder {

@@ -1,7 +1,12 @@
 // A pod's sandbox as the runtime is to make it: names, labels, network, namespaces, control group. Pure.
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { isSidecar } from '../../../pod/amounts.ts';
-import type { NamespaceModes, PortMapping, SandboxConfig, SeccompProfile } from '../runtime/port.ts';
+import type {
+  NamespaceModes,
+  PortMapping,
+  SandboxConfig,
+  SeccompProfile,
+} from '../../drivers/runtime/port.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { containersOf } from './containers.ts';
 import { dnsOf } from './dns.ts';

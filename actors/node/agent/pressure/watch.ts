@@ -2,13 +2,13 @@
 // while there is too little. For disks, unused images go first. A condition holds on for a while after the last
 // shortage, so that pods do not come back to where they were driven from.
 import { podRequest, requestOf } from '../../../pod/amounts.ts';
+import type { ContainerStats } from '../../drivers/runtime/port.ts';
 import { containersOf } from '../pod/containers.ts';
 import { evict, isEnding } from '../pod/eviction.ts';
 import { cgroupOf } from '../pod/sandbox.ts';
 import type { PodWorker } from '../pod/worker.ts';
 import type { MachineLevels } from '../ports.ts';
 import type { Roster } from '../roster.ts';
-import type { ContainerStats } from '../runtime/port.ts';
 import { LABEL, type NodeScope, nodeReference } from '../scope.ts';
 import { storageOf } from '../storage.ts';
 import { messageTo, ranked, type Share } from './ranking.ts';

@@ -3,10 +3,10 @@
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { HttpGetAction, Probe } from '../../../../schemas/pod/probe.ts';
-import { runtimeErrorKind } from '../runtime/port.ts';
+import { type HttpQuestion, LONGEST_BODY_BYTES } from '../../drivers/probes/port.ts';
+import { runtimeErrorKind } from '../../drivers/runtime/port.ts';
 import type { NodeScope } from '../scope.ts';
 import type { ProbeEvent } from './machine.ts';
-import { type HttpQuestion, LONGEST_BODY_BYTES } from './port.ts';
 
 /** Whom to ask. */
 export interface Respondent {

@@ -1,6 +1,6 @@
 // The words in which an attempt to reach a container fails: those of kubelet, so that what people search for is found.
 // Pure; the real prober and its twin share them.
-import type { GrpcQuestion, HttpQuestion, Place } from './port.ts';
+import type { GrpcQuestion, HttpQuestion, Place } from '../../drivers/probes/port.ts';
 
 /** `10.0.0.1:80`, `[fd00::1]:80`. */
 export function addressOf({ host, port }: Pick<Place, 'host' | 'port'>): string {

@@ -5,8 +5,8 @@
 // its addresses to another node. Whether it could answer again is then looked at now and then, without taking one.
 import type { Bus, Timer } from '../../../../messaging/ports.ts';
 import type { Service } from '../../../../schemas/service/kind.ts';
+import type { HeldAddresses } from '../../drivers/network/held-addresses.ts';
 import { Delivery } from '../delivery.ts';
-import type { HeldAddresses } from '../network/held-addresses.ts';
 import type { NodeScope } from '../scope.ts';
 import { isAddress } from './compile.ts';
 

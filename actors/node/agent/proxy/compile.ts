@@ -5,8 +5,8 @@ import { hasAddress, hasNodePorts } from '../../../../schemas/service/defaults.t
 import { type Endpoint, type EndpointSlice, isStaying } from '../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../schemas/service/kind.ts';
 import type { ServicePort, ServiceSpec } from '../../../../schemas/service/spec.ts';
+import type { PortRoute, Target } from '../../drivers/proxy/port.ts';
 import { type Hinted, near } from './near.ts';
-import type { PortRoute, Target } from './port.ts';
 
 /** A Service that bears it has a proxy of its own. */
 const OTHER_PROXY = 'service.kubernetes.io/service-proxy-name';

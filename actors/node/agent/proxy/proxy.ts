@@ -2,10 +2,11 @@
 // of one moment are written together; rules that are refused are written again, with growing delay, and what that means
 // is said; rules that somebody else has taken away are put back. Until it is known which Services there are, what an
 // earlier agent left stays. Where packets go is decided in compile.ts.
+
+import type { PacketRules } from '../../drivers/proxy/port.ts';
 import { Delivery } from '../delivery.ts';
 import { type NodeScope, nodeReference } from '../scope.ts';
 import { routesOf } from './compile.ts';
-import type { PacketRules } from './port.ts';
 import { RouteTable } from './route-table.ts';
 
 type Surroundings = Pick<NodeScope, 'node' | 'services' | 'clock' | 'trace' | 'note' | 'limits' | 'signal'>;

@@ -4,8 +4,8 @@
 // others write: users may name any address as an external one. A port of any other address belongs to a Service whose
 // load balancer has the address before one that names it, and among equals to the first by its name.
 import { sameJson } from '../../../../schemas/same-json.ts';
+import type { PortRoute, PortRoutes } from '../../drivers/proxy/port.ts';
 import type { Compiled } from './compile.ts';
-import type { PortRoute, PortRoutes } from './port.ts';
 
 export class RouteTable {
   /** By Service. */

@@ -1,7 +1,7 @@
 // What becomes of one packet under given routes: the meaning of what the packet filter is told, in a few lines. The
 // twin answers by it, and the conformance spec holds the kernel to it. Pure.
 import { contains } from '../../../../schemas/ipv4-range.ts';
-import type { PortRoute, PortRoutes, Target } from './port.ts';
+import type { PortRoute, PortRoutes, Target } from '../../drivers/proxy/port.ts';
 
 /** The first packet of a connection, as it comes to the node or leaves it. */
 export interface Packet {

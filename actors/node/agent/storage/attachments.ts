@@ -5,11 +5,11 @@
 import { hasCode } from '../../../../schemas/errors.ts';
 import { backOff } from '../../../kernel/limits.ts';
 import type { AttachAnswer, Expand, ExpandAnswer, MeasureAnswer } from '../../../volume/protocol.ts';
+import type { MachineVolume, Storage, VolumeUse } from '../../drivers/storage/port.ts';
+import { VolumeProblem } from '../../drivers/volumes/port.ts';
 import type { NodeScope } from '../scope.ts';
-import { VolumeProblem } from '../volumes/port.ts';
 import type { Wire } from '../wire.ts';
 import { type KeptUse, type KeptVolume, readKeptVolumes, writeKeptVolume } from './kept.ts';
-import type { MachineVolume, Storage, VolumeUse } from './port.ts';
 import { Steps } from './steps.ts';
 
 export interface Attachment {

@@ -8,9 +8,9 @@ import type { ClaimSpec } from '../../../../schemas/volume/claim-spec.ts';
 import type { VolumeSpec } from '../../../../schemas/volume/persistent-volume.ts';
 import { deferredExpansionBytes } from '../../../volume/persistent/object.ts';
 import { claimNameOf } from '../../../volume/uses.ts';
+import type { MachineVolume, VolumeUse } from '../../drivers/storage/port.ts';
+import { VolumeProblem } from '../../drivers/volumes/port.ts';
 import { containersOf } from '../pod/containers.ts';
-import { VolumeProblem } from '../volumes/port.ts';
-import type { MachineVolume, VolumeUse } from './port.ts';
 
 /** Each pod has a folder of its own. */
 const FOLDER = 'claims';

@@ -2,6 +2,7 @@
 // time goes on and is answered as under way; whoever asks again hears how it went. Nothing is removed that a pod has.
 import type { Clock, Timer } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
+import { VolumeProblem } from '../../drivers/volumes/port.ts';
 import {
   readExpand,
   readMeasure,
@@ -11,7 +12,6 @@ import {
   readUnsnapshot,
 } from '../events.ts';
 import type { AgentLimits } from '../limits.ts';
-import { VolumeProblem } from '../volumes/port.ts';
 import type { Attachments } from './attachments.ts';
 
 export interface StorageDeskOptions {

@@ -1,8 +1,8 @@
 // What is asked of a built-in provisioner and cannot be had, in words for users. Pure.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Provision } from '../../../volume/protocol.ts';
-import { VolumeProblem } from '../volumes/port.ts';
-import { LOCAL_PATH, LOOP } from './port.ts';
+import { LOCAL_PATH, LOOP } from '../../drivers/storage/port.ts';
+import { VolumeProblem } from '../../drivers/volumes/port.ts';
 
 /** Kubernetes' name for the parameter, which every provisioner knows, and the short one. */
 const FS_TYPE = ['csi.storage.k8s.io/fstype', 'fsType'];

@@ -1,6 +1,6 @@
 // In which words a request to a pod fails, the same for the real side and its twin. Pure.
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { PodMessage, PodRequest } from './port.ts';
+import type { PodMessage, PodRequest } from '../../drivers/subjects/port.ts';
 
 type Asked = Pick<PodRequest | PodMessage, 'host' | 'port' | 'timeoutMs' | 'mostBytes'>;
 

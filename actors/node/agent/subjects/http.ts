@@ -3,7 +3,7 @@
 import { errorHeaders, HEADER } from '../../../../messaging/envelope.ts';
 import type { Headers, Message } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { PodAnswer, PodMessage, PodRequest } from './port.ts';
+import type { PodAnswer, PodMessage, PodRequest } from '../../drivers/subjects/port.ts';
 
 /** Of one connection, or ours, and so not passed on in either direction. */
 const OURS =

@@ -7,10 +7,10 @@ import { serveOver } from '../../../../messaging/service.ts';
 import type { Subjects } from '../../../../messaging/subjects.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { VERSION } from '../../../../schemas/version.ts';
+import type { PodRequests } from '../../drivers/subjects/port.ts';
 import type { AgentLimits } from '../limits.ts';
 import type { ServiceView } from '../services/port.ts';
 import { answerHeaders, MOST_HEADER_BYTES, messageOf, requestOf } from './http.ts';
-import type { PodRequests } from './port.ts';
 import { type Served, servedOn } from './served.ts';
 
 export interface ServiceSubjectsOptions {

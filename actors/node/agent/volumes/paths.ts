@@ -1,5 +1,5 @@
 // The rules about paths that come from users: of files in a payload, and within a volume. Pure.
-import { VolumeProblem } from './port.ts';
+import { VolumeProblem } from '../../drivers/volumes/port.ts';
 
 /** Parts of a relative path in a volume; empty parts and `.` say nothing. Throws when it would lead out. */
 export function partsOf(subPath: string): string[] {

@@ -7,8 +7,9 @@ import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
 import { backOff } from '../../../kernel/limits.ts';
+import type { Mount } from '../../drivers/runtime/port.ts';
+import { VolumeProblem } from '../../drivers/volumes/port.ts';
 import { placeOf } from '../pod/downward.ts';
-import type { Mount } from '../runtime/port.ts';
 import type { NodeScope } from '../scope.ts';
 import { AttachRefused } from '../storage/attachments.ts';
 import { boundVolume, checkMode, claimPath, machineVolumeOf, ownVolumeOf, useOf } from '../storage/claims.ts';
@@ -17,7 +18,6 @@ import { hostsText } from './hosts.ts';
 import { memorySizeBytes } from './memory-size.ts';
 import { nestedMountPoints, volumeMounts } from './mounts.ts';
 import { payloadOf } from './payload.ts';
-import { VolumeProblem } from './port.ts';
 import { type VolumeUsage, watchSizes } from './size-watch.ts';
 import {
   folderOf,

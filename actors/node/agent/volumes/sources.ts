@@ -3,10 +3,10 @@
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
 import { claimNameOf } from '../../../volume/uses.ts';
+import { IN_MEMORY } from '../../drivers/volumes/port.ts';
 import { containersOf } from '../pod/containers.ts';
 import type { Reference } from '../references/port.ts';
 import { claimPath } from '../storage/claims.ts';
-import { IN_MEMORY } from './port.ts';
 
 const FOLDER = 'pods';
 

@@ -2,13 +2,13 @@
 // which of the two counts, are Kubernetes'. What a run needs for that is found again from the runtime's labels alone.
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
+import type { ContainerStatus, Mount } from '../../drivers/runtime/port.ts';
+import type { Volumes } from '../../drivers/volumes/port.ts';
 import { logPathOf } from '../container/config.ts';
 import { LogView } from '../log-lines.ts';
 import { isUid } from '../pod/kept.ts';
 import { logFolderOf } from '../pod/sandbox.ts';
-import type { ContainerStatus, Mount } from '../runtime/port.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
-import type { Volumes } from './port.ts';
 import { podFolder } from './sources.ts';
 
 const MOST_BYTES = 4_096;

@@ -1,4 +1,4 @@
-import type { SimulatedRuntime } from '../../../../lab/sim/runtime.ts';
+import type { SimulatedRuntime } from '../../../../actors/node/drivers/simulated/runtime.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { aPod, stage } from '../../../support/fake-host.ts';
 

@@ -1,10 +1,11 @@
 // What is mounted of a volume, and what is written down of it, when its PersistentVolume cannot be asked or refuses it.
-import { MemoryFiles } from '../../../../actors/node/agent/files/memory.ts';
+
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { Attachments } from '../../../../actors/node/agent/storage/attachments.ts';
-import { MemoryStorage } from '../../../../actors/node/agent/storage/memory.ts';
-import type { MachineVolume } from '../../../../actors/node/agent/storage/port.ts';
-import { MemoryVolumes } from '../../../../actors/node/agent/volumes/memory.ts';
+import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
+import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts';
+import type { MachineVolume } from '../../../../actors/node/drivers/storage/port.ts';
+import { MemoryVolumes } from '../../../../actors/node/drivers/volumes/memory.ts';
 import type { AttachAnswer } from '../../../../actors/volume/protocol.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { silentTrace } from '../../../../messaging/system/index.ts';

@@ -3,11 +3,11 @@ import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Server } from '@grpc/grpc-js';
-import { csiServices } from '../../../../actors/node/agent/storage/csi/driver.ts';
-import { CsiDrivers } from '../../../../actors/node/agent/storage/csi/drivers.ts';
-import { DriverSecrets } from '../../../../actors/node/agent/storage/csi/secrets.ts';
-import { CsiVolumes } from '../../../../actors/node/agent/storage/csi/volumes.ts';
-import { VolumeProblem } from '../../../../actors/node/agent/volumes/port.ts';
+import { csiServices } from '../../../../actors/node/drivers/storage/csi/driver.ts';
+import { CsiDrivers } from '../../../../actors/node/drivers/storage/csi/drivers.ts';
+import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secrets.ts';
+import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
+import { VolumeProblem } from '../../../../actors/node/drivers/volumes/port.ts';
 import { type Calls, type Message, serve } from '../../../../examples/csi-loop/server.ts';
 import { silentTrace, systemClock } from '../../../../messaging/system/index.ts';
 

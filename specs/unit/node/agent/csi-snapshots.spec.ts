@@ -6,10 +6,10 @@ import {
   type CsiDriver,
   connectDriver,
   csiServices,
-} from '../../../../actors/node/agent/storage/csi/driver.ts';
-import { DriverSecrets } from '../../../../actors/node/agent/storage/csi/secrets.ts';
-import { removeSnapshot, takeSnapshot } from '../../../../actors/node/agent/storage/csi/snapshots.ts';
-import { CsiVolumes } from '../../../../actors/node/agent/storage/csi/volumes.ts';
+} from '../../../../actors/node/drivers/storage/csi/driver.ts';
+import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secrets.ts';
+import { removeSnapshot, takeSnapshot } from '../../../../actors/node/drivers/storage/csi/snapshots.ts';
+import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
 import { type Calls, serve } from '../../../../examples/csi-loop/server.ts';
 import { systemClock } from '../../../../messaging/system/index.ts';
 

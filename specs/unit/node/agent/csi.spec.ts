@@ -9,11 +9,11 @@ import {
   type CsiDriver,
   csiServices,
   registrationOf,
-} from '../../../../actors/node/agent/storage/csi/driver.ts';
-import { DriverSecrets } from '../../../../actors/node/agent/storage/csi/secrets.ts';
-import { CsiVolumes } from '../../../../actors/node/agent/storage/csi/volumes.ts';
-import type { MachineVolume } from '../../../../actors/node/agent/storage/port.ts';
-import { VolumeProblem } from '../../../../actors/node/agent/volumes/port.ts';
+} from '../../../../actors/node/drivers/storage/csi/driver.ts';
+import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secrets.ts';
+import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
+import type { MachineVolume } from '../../../../actors/node/drivers/storage/port.ts';
+import { VolumeProblem } from '../../../../actors/node/drivers/volumes/port.ts';
 import { type Calls, type Message, serve } from '../../../../examples/csi-loop/server.ts';
 import { systemClock } from '../../../../messaging/system/index.ts';
 import { aPod } from '../../../support/fake-host.ts';

@@ -1,5 +1,8 @@
 // Hooks in the conversation: after the start, before the end, within the grace; what users see of one that fails.
-import type { SimulatedAnswer, SimulatedRun } from '../../../../lab/sim/runtime-images.ts';
+import type {
+  SimulatedAnswer,
+  SimulatedRun,
+} from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
 
 /** A stage whose `nginx` tells at which second it was started, commanded, asked and ended. */

@@ -1,6 +1,6 @@
-import { memoryDisk } from '../../../../actors/node/agent/disk/memory.ts';
 import type { ImageThresholds } from '../../../../actors/node/agent/images/thresholds.ts';
-import type { SimulatedImage } from '../../../../lab/sim/runtime-images.ts';
+import { memoryDisk } from '../../../../actors/node/drivers/disk/memory.ts';
+import type { SimulatedImage } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import { aPod, stage } from '../../../support/fake-host.ts';
 
 const MB = 1_000_000;

@@ -1,5 +1,5 @@
+import type { SimulatedImage } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import { Pulling } from '../../../../actors/node/protocol.ts';
-import type { SimulatedImage } from '../../../../lab/sim/runtime-images.ts';
 import { aPod, type StageOptions, stage } from '../../../support/fake-host.ts';
 
 const PASSWORD = 'correct-horse';
@@ -144,7 +144,7 @@ test.each([
 });
 
 test('an image that cannot be inspected, and a registry that is away, have words of their own', async () => {
-  const { simulatedError } = await import('../../../../lab/sim/runtime-errors.ts');
+  const { simulatedError } = await import('../../../../actors/node/drivers/simulated/runtime-errors.ts');
   const all = await running(
     {},
     {

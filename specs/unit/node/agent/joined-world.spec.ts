@@ -1,6 +1,7 @@
 // How a node begins with and without its cluster.
-import { MemoryFiles } from '../../../../actors/node/agent/files/memory.ts';
+
 import { type JoinedWorld, joinedWorld } from '../../../../actors/node/agent/joined-world.ts';
+import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { encode } from '../../../../messaging/envelope.ts';
 import {
   ManualClock,

@@ -1,6 +1,7 @@
 // The file of a pod: changes come one after the other, and none brings it back once it is removed.
-import { MemoryFiles } from '../../../../actors/node/agent/files/memory.ts';
+
 import { KeptFile, readAllKept } from '../../../../actors/node/agent/pod/kept.ts';
+import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { aPod } from '../../../support/fake-host.ts';
 
 test('what changes after the end is not written any more', async () => {

@@ -1,5 +1,5 @@
 // The words of Events that kubelet has for pods in trouble. Those of images, probes, hooks and volumes: in their specs.
-import { memoryDisk } from '../../../../actors/node/agent/disk/memory.ts';
+import { memoryDisk } from '../../../../actors/node/drivers/disk/memory.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { aPod, type StageOptions, stage } from '../../../support/fake-host.ts';
 

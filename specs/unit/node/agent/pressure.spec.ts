@@ -1,7 +1,8 @@
 // A machine that is short of something, on the manual clock: what its node says, and who has to leave.
-import { MemoryLevels } from '../../../../actors/node/agent/pressure/memory.ts';
+
 import { thresholdsOf } from '../../../../actors/node/agent/pressure/thresholds.ts';
-import { MemoryCgroups } from '../../../../actors/node/agent/runtime/memory-cgroups.ts';
+import { MemoryLevels } from '../../../../actors/node/drivers/pressure/memory.ts';
+import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/memory-cgroups.ts';
 import { aPod, stage } from '../../../support/fake-host.ts';
 
 const MEBIBYTE = 2 ** 20;

@@ -1,5 +1,8 @@
 // Probes in the conversation: what is asked when, what users see of it, and what becomes of the container.
-import type { SimulatedAnswer, SimulatedRun } from '../../../../lab/sim/runtime-images.ts';
+import type {
+  SimulatedAnswer,
+  SimulatedRun,
+} from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
 
 interface Asked {

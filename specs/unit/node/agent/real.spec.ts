@@ -1,7 +1,8 @@
 // Pure parts of a real node: which ranges are taken, the bridge's address, the table that masquerades.
-import { gatewayOf } from '../../../../actors/node/agent/network/gateway.ts';
-import { masqueradeTable } from '../../../../actors/node/agent/network/masquerade.ts';
+
 import { routedCidrs } from '../../../../actors/node/agent/real-machine.ts';
+import { gatewayOf } from '../../../../actors/node/drivers/network/gateway.ts';
+import { masqueradeTable } from '../../../../actors/node/drivers/network/masquerade.ts';
 
 test('prefixes with a route are taken, but for the default route and our own bridge’s', () => {
   const routes = [

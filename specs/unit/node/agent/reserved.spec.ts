@@ -7,7 +7,7 @@ import {
   reservedOf,
   reservedProblem,
 } from '../../../../actors/node/agent/reserved.ts';
-import { MemoryCgroups } from '../../../../actors/node/agent/runtime/memory-cgroups.ts';
+import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/memory-cgroups.ts';
 import { reservedFrom } from '../../../../cli/up/node-flags.ts';
 
 const MEBIBYTE = 2 ** 20;

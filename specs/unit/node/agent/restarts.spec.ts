@@ -1,4 +1,4 @@
-import type { SimulatedRun } from '../../../../lab/sim/runtime-images.ts';
+import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
 

@@ -1,5 +1,5 @@
 // Sidecars in the conversation: started in order with the init containers, restarted whatever the policy, ended last.
-import type { SimulatedRun } from '../../../../lab/sim/runtime-images.ts';
+import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
 
 interface Told {

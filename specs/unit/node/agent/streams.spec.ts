@@ -1,5 +1,5 @@
 // Streams of a node on a clock that stands still: commands, attached readers, forwarded ports, and how they end.
-import type { SimulatedRun } from '../../../../lab/sim/runtime-images.ts';
+import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import type { ByteStream, StreamVerb } from '../../../../messaging/stream/index.ts';
 import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
 import { EXECUTED } from '../../../support/simulated-programs.ts';

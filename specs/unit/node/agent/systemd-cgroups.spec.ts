@@ -1,7 +1,7 @@
 // The cgroup parent that a runtime with the systemd driver receives.
-import type { Runtime } from '../../../../actors/node/agent/runtime/port.ts';
-import type { ContainerConfig, SandboxConfig } from '../../../../actors/node/agent/runtime/shapes.ts';
-import { inSlices } from '../../../../actors/node/agent/runtime/systemd-cgroups.ts';
+import type { Runtime } from '../../../../actors/node/drivers/runtime/port.ts';
+import type { ContainerConfig, SandboxConfig } from '../../../../actors/node/drivers/runtime/shapes.ts';
+import { inSlices } from '../../../../actors/node/drivers/runtime/systemd-cgroups.ts';
 
 test('both the sandbox and its containers get the slice of the pod', async () => {
   const runtime = inSlices({

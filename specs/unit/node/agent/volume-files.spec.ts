@@ -1,6 +1,7 @@
 // Volumes whose files come from objects of the cluster: made, waited for, kept current.
-import { MemoryVolumes } from '../../../../actors/node/agent/volumes/memory.ts';
+
 import { PodVolumes } from '../../../../actors/node/agent/volumes/pod-volumes.ts';
+import { MemoryVolumes } from '../../../../actors/node/drivers/volumes/memory.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { aPod } from '../../../support/fake-host.ts';
 import { base64, contentsOf, mounted, scene } from '../../../support/volume-scene.ts';

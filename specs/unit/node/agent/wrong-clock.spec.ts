@@ -1,6 +1,6 @@
 // A machine whose time of day was put back ten minutes after its containers began, or whose runtime has another time than its
 // agent: nothing is waited for any longer than it takes.
-import type { SimulatedRun } from '../../../../lab/sim/runtime-images.ts';
+import type { SimulatedRun } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import { seededRandom } from '../../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';
 import { aPod, stage } from '../../../support/fake-host.ts';

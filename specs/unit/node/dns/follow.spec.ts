@@ -1,11 +1,12 @@
 // How soon names follow their endpoints: a real host publishes slices, a real name server answers from them, and only
 // the clock is the spec's, so that any timer, batch or queue on the way between them shows.
-import { MemoryNameSockets } from '../../../../actors/node/agent/dns/memory-sockets.ts';
-import { NameServer } from '../../../../actors/node/agent/dns/name-server.ts';
-import { MemoryFiles } from '../../../../actors/node/agent/files/memory.ts';
+
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
 import { NO_RESOLVER } from '../../../../actors/node/agent/pod/dns.ts';
 import { FollowedServices } from '../../../../actors/node/agent/services/follow.ts';
+import { MemoryNameSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
+import { NameServer } from '../../../../actors/node/drivers/dns/name-server.ts';
+import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { sharedEnding } from '../../../../messaging/ending.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';

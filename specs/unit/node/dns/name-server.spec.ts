@@ -1,5 +1,5 @@
 // A node's agent serves names: where, to whom, as endpoints change, with the cluster away, and where it cannot.
-import { MemoryNameSockets } from '../../../../actors/node/agent/dns/memory-sockets.ts';
+import { MemoryNameSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { addressesAt } from '../../../support/dns.ts';
 import { aPod, type Stage, stage } from '../../../support/fake-host.ts';

@@ -1,7 +1,7 @@
 // Which adapter leads Services, and how the one by ip_vs goes about it: which programs it runs, in which order, on a
 // machine that only answers them. What comes of it in a kernel is shown by specs/kernel.
-import { IpvsPacketRules } from '../../../../actors/node/agent/network/ipvs/real-rules.ts';
-import { type ProxyChoice, packetRules } from '../../../../actors/node/agent/network/packet-rules.ts';
+import { IpvsPacketRules } from '../../../../actors/node/drivers/network/ipvs/real-rules.ts';
+import { type ProxyChoice, packetRules } from '../../../../actors/node/drivers/network/packet-rules.ts';
 import { portRoute, routesById } from '../../../support/port-routes.ts';
 
 const BRIDGE = 'troupe0123456ab';

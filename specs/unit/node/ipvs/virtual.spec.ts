@@ -1,15 +1,15 @@
 // What ip_vs is told of Services, and what nftables is told beside it: the very text, since most kernels that run this
 // spec have no ip_vs to ask.
-import { changeText, settled } from '../../../../actors/node/agent/network/ipvs/change.ts';
-import { addressesFrom, addressText, deviceOf } from '../../../../actors/node/agent/network/ipvs/device.ts';
-import { filterText, ownedFrom } from '../../../../actors/node/agent/network/ipvs/filter.ts';
-import { listed } from '../../../../actors/node/agent/network/ipvs/listing.ts';
+import { changeText, settled } from '../../../../actors/node/drivers/network/ipvs/change.ts';
+import { addressesFrom, addressText, deviceOf } from '../../../../actors/node/drivers/network/ipvs/device.ts';
+import { filterText, ownedFrom } from '../../../../actors/node/drivers/network/ipvs/filter.ts';
+import { listed } from '../../../../actors/node/drivers/network/ipvs/listing.ts';
 import {
   addressesOf,
   type Scheduler,
   virtualsOf,
-} from '../../../../actors/node/agent/network/ipvs/virtual.ts';
-import type { PortRoute } from '../../../../actors/node/agent/proxy/port.ts';
+} from '../../../../actors/node/drivers/network/ipvs/virtual.ts';
+import type { PortRoute } from '../../../../actors/node/drivers/proxy/port.ts';
 import { portRoute, routesById } from '../../../support/port-routes.ts';
 
 const near = { ip: '10.244.1.2', port: 8080, isLocal: true };

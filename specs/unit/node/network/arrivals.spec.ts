@@ -1,5 +1,5 @@
 // What the kernel's tables say of connections that a pod has not taken yet.
-import { hasUnheard, hasWaiting, refusedIn } from '../../../../actors/node/agent/network/real-arrivals.ts';
+import { hasUnheard, hasWaiting, refusedIn } from '../../../../actors/node/drivers/network/real-arrivals.ts';
 
 const HEAD =
   '  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n';

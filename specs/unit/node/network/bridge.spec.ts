@@ -1,6 +1,6 @@
 // A node's bridge, which the network plugin makes as well when a pod is quicker.
-import { makeBridge } from '../../../../actors/node/agent/network/bridge.ts';
-import type { Run } from '../../../../actors/node/agent/network/real-routes.ts';
+import { makeBridge } from '../../../../actors/node/drivers/network/bridge.ts';
+import type { Run } from '../../../../actors/node/drivers/network/real-routes.ts';
 
 const BRIDGE = { bridge: 'troupe0', podCIDR: '10.244.1.0/24' };
 

@@ -1,7 +1,7 @@
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import { bridgeName, writeCni } from '../../../../actors/node/agent/network/cni.ts';
-import { giveForwarding, takeForwarding } from '../../../../actors/node/agent/network/forwarding.ts';
+import { bridgeName, writeCni } from '../../../../actors/node/drivers/network/cni.ts';
+import { giveForwarding, takeForwarding } from '../../../../actors/node/drivers/network/forwarding.ts';
 
 let directory: string;
 beforeEach(async () => {

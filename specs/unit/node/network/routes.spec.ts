@@ -1,10 +1,10 @@
-import { doubles, routesWanted } from '../../../../actors/node/agent/network/routes.ts';
+import { doubles, routesWanted } from '../../../../actors/node/drivers/network/routes.ts';
 import {
   vxlanDevice,
   vxlanGateway,
   vxlanIdentifier,
   vxlanMac,
-} from '../../../../actors/node/agent/network/vxlan.ts';
+} from '../../../../actors/node/drivers/network/vxlan.ts';
 import type { Node } from '../../../../schemas/node.ts';
 
 const SELF = { node: 'n1', address: '192.168.77.11', segments: ['192.168.77.0/24'] };

@@ -1,6 +1,6 @@
 // Which addresses of load balancers a node answers for: those that the cluster gives it, while it is of the cluster.
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { HELD_SECONDS, MemoryHeldAddresses } from '../../../../actors/node/agent/network/held-addresses.ts';
+import { HELD_SECONDS, MemoryHeldAddresses } from '../../../../actors/node/drivers/network/held-addresses.ts';
 import { LIVENESS } from '../../../../actors/node/liveness.ts';
 import { stage } from '../../../support/fake-host.ts';
 

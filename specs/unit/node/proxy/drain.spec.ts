@@ -1,10 +1,10 @@
 // Before a pod of a Service is told to end, every node says that it leads nothing new to it: who is waited for, for how
 // long, and that nothing which is lost on the way breaks it.
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { MemoryPodRoutes } from '../../../../actors/node/agent/network/memory-routes.ts';
-import { NO_ROUTES } from '../../../../actors/node/agent/network/routes.ts';
 import { Drain } from '../../../../actors/node/agent/proxy/drain.ts';
-import { MemoryPacketRules } from '../../../../actors/node/agent/proxy/memory-rules.ts';
+import { MemoryPodRoutes } from '../../../../actors/node/drivers/network/memory-routes.ts';
+import { NO_ROUTES } from '../../../../actors/node/drivers/network/routes.ts';
+import { MemoryPacketRules } from '../../../../actors/node/drivers/proxy/memory-rules.ts';
 import type { MessageFate } from '../../../../messaging/memory/faults.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/memory/index.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';

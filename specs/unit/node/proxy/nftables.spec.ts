@@ -1,9 +1,13 @@
 // What nftables is told: one change among a thousand Services names that change alone; flows that nobody leads any more.
-import { changeText } from '../../../../actors/node/agent/network/nftables/change.ts';
-import { contentOf, emptyContent } from '../../../../actors/node/agent/network/nftables/content.ts';
-import { mayLeaveFlows, placesOf, staleFlows } from '../../../../actors/node/agent/network/nftables/flows.ts';
-import { MemoryPacketRules } from '../../../../actors/node/agent/proxy/memory-rules.ts';
-import type { PortRoute } from '../../../../actors/node/agent/proxy/port.ts';
+import { changeText } from '../../../../actors/node/drivers/network/nftables/change.ts';
+import { contentOf, emptyContent } from '../../../../actors/node/drivers/network/nftables/content.ts';
+import {
+  mayLeaveFlows,
+  placesOf,
+  staleFlows,
+} from '../../../../actors/node/drivers/network/nftables/flows.ts';
+import { MemoryPacketRules } from '../../../../actors/node/drivers/proxy/memory-rules.ts';
+import type { PortRoute } from '../../../../actors/node/drivers/proxy/port.ts';
 import { ManualClock, seededRandom } from '../../../../messaging/memory/index.ts';
 import { portRoute, routesById } from '../../../support/port-routes.ts';
 

@@ -2,7 +2,7 @@ import {
   containerdConfig,
   containerdPaths,
   mirrorConfig,
-} from '../../../../actors/node/agent/runtime/containerd-config.ts';
+} from '../../../../actors/node/drivers/runtime/containerd-config.ts';
 
 test('everything lies in its own directory, and the first OCI runtime is the default', () => {
   const text = containerdConfig(containerdPaths('/n'), {

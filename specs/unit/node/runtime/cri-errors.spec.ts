@@ -1,5 +1,5 @@
-import { runtimeError } from '../../../../actors/node/agent/runtime/cri-errors.ts';
-import { runtimeErrorKind } from '../../../../actors/node/agent/runtime/port.ts';
+import { runtimeError } from '../../../../actors/node/drivers/runtime/cri-errors.ts';
+import { runtimeErrorKind } from '../../../../actors/node/drivers/runtime/port.ts';
 
 test.each([
   ['ContainerStatus', 5, 'an error occurred when try to find container "x": not found', 'notFound'],

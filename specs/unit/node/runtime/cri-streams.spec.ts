@@ -1,5 +1,5 @@
 // How a command ended, as a container runtime tells it.
-import { exitCodeOf } from '../../../../actors/node/agent/runtime/cri-streams.ts';
+import { exitCodeOf } from '../../../../actors/node/drivers/runtime/cri-streams.ts';
 
 test.each([
   ['{"status":"Success"}', 0],

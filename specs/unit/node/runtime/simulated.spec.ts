@@ -3,11 +3,14 @@ import type {
   ContainerConfig,
   RuntimeEvent,
   SandboxConfig,
-} from '../../../../actors/node/agent/runtime/port.ts';
-import { SimulatedRuntime, type SimulatedRuntimeOptions } from '../../../../lab/sim/runtime.ts';
-import { PodAddresses } from '../../../../lab/sim/runtime-addresses.ts';
-import { simulatedError } from '../../../../lab/sim/runtime-errors.ts';
-import { imageReference } from '../../../../lab/sim/runtime-images.ts';
+} from '../../../../actors/node/drivers/runtime/port.ts';
+import {
+  SimulatedRuntime,
+  type SimulatedRuntimeOptions,
+} from '../../../../actors/node/drivers/simulated/runtime.ts';
+import { PodAddresses } from '../../../../actors/node/drivers/simulated/runtime-addresses.ts';
+import { simulatedError } from '../../../../actors/node/drivers/simulated/runtime-errors.ts';
+import { imageReference } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 

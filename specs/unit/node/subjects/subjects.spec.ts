@@ -1,7 +1,8 @@
 // A Service as a NATS subject, with the agent's own view of Services in memory: who is a member, what is asked and
 // answered, what ends with a pod.
-import { memoryRequests, type PodScript } from '../../../../actors/node/agent/subjects/memory.ts';
+
 import { ServiceSubjects } from '../../../../actors/node/agent/subjects/subjects.ts';
+import { memoryRequests, type PodScript } from '../../../../actors/node/drivers/subjects/memory.ts';
 import type { Bus } from '../../../../messaging/ports.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import { KernelWorld } from '../../../support/kernel-world.ts';

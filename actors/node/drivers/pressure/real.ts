@@ -1,0 +1,76 @@
+// The MachineLevels port on this machine: asks the kernel how much memory, disk, inodes and process ids are left. Reads
+// only; what cannot be read is left out.
+import { readFile, statfs } from 'node:fs/promises';
+import type { Level, Levels, MachineLevels } from '../../agent/ports.ts';
+
+export interface RealLevelsOptions {
+  /** On the file system of the node's own files. */
+  readonly nodePath: string;
+  /** On that of its images; undefined while nobody knows. */
+  readonly imagePath: () => Promise<string | undefined>;
+}
+
+export function realLevels({ nodePath, imagePath }: RealLevelsOptions): MachineLevels {
+  return {
+    async read(): Promise<Levels> {
+      const images = await imagePath().catch(() => undefined);
+      const [memory, pids, nodefs, imagefs] = await Promise.all([
+        textOf('/proc/meminfo').then(memoryLevel),
+        pidLevel(),
+        diskLevels(nodePath),
+        images === undefined ? NOTHING : diskLevels(images),
+      ]);
+      return {
+        ...(memory && { 'memory.available': memory }),
+        ...(pids && { 'pid.available': pids }),
+        ...(nodefs.bytes && { 'nodefs.available': nodefs.bytes }),
+        ...(nodefs.inodes && { 'nodefs.inodesFree': nodefs.inodes }),
+        ...(imagefs.bytes && { 'imagefs.available': imagefs.bytes }),
+        ...(imagefs.inodes && { 'imagefs.inodesFree': imagefs.inodes }),
+      };
+    },
+  };
+}
+
+interface DiskLevels {
+  readonly bytes?: Level;
+  readonly inodes?: Level;
+}
+
+const NOTHING: DiskLevels = {};
+
+async function diskLevels(path: string): Promise<DiskLevels> {
+  const found = await statfs(path).catch(() => undefined);
+  if (!found) return {};
+  const { blocks, bavail, bsize, files, ffree } = found;
+  return {
+    bytes: { capacity: blocks * bsize, available: bavail * bsize },
+    // Some file systems make inodes as they are needed, and say that they have none.
+    ...(files > 0 && { inodes: { capacity: files, available: ffree } }),
+  };
+}
+
+/** From the text of /proc/meminfo. */
+export function memoryLevel(text: string): Level | undefined {
+  const [capacity, available] = ['MemTotal', 'MemAvailable'].map((name) => {
+    const found = new RegExp(`^${name}: +(\\d+) kB$`, 'm').exec(text)?.[1];
+    return found === undefined ? undefined : Number(found) * 1_024;
+  });
+  return capacity === undefined || available === undefined ? undefined : { capacity, available };
+}
+
+async function pidLevel(): Promise<Level | undefined> {
+  const [most, threads, load] = await Promise.all([
+    textOf('/proc/sys/kernel/pid_max'),
+    textOf('/proc/sys/kernel/threads-max'),
+    textOf('/proc/loadavg'),
+  ]);
+  const used = Number(/ \d+\/(\d+) /.exec(load)?.[1] ?? Number.NaN);
+  const capacity = Math.min(Number(most), Number(threads));
+  if (!(capacity > 0) || Number.isNaN(used)) return undefined;
+  return { capacity, available: Math.max(0, capacity - used) };
+}
+
+async function textOf(path: string): Promise<string> {
+  return readFile(path, 'utf8').catch(() => '');
+}

@@ -1,0 +1,110 @@
+// Asks a gRPC server for its health: one call over one HTTP/2 connection that is torn down when it is answered. By hand
+// and not with a gRPC client, whose channels stay open to a server that takes the connection and says nothing.
+import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from 'node:http2';
+import type { Clock } from '../../../../messaging/ports.ts';
+import { addressOf, dialFailure, GRPC_FAILURES } from '../../agent/probes/words.ts';
+import type { GrpcAnswer, GrpcQuestion, NoAnswer } from './port.ts';
+
+const METHOD = '/grpc.health.v1.Health/Check';
+const SERVING = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];
+const UNIMPLEMENTED = 12;
+/** A flag, then four bytes of length. */
+const PREFIX_BYTES = 5;
+const LONGEST_ANSWER_BYTES = 64 * 1024;
+
+export function askHealth(clock: Clock, question: GrpcQuestion): Promise<GrpcAnswer | NoAnswer> {
+  return new Promise((resolve) => {
+    let session: ClientHttp2Session | undefined;
+    const end = (answer: GrpcAnswer | NoAnswer) => {
+      timer.cancel();
+      session?.destroy();
+      resolve(answer);
+    };
+    const timer = clock.after(question.timeoutMs, () => end({ failure: GRPC_FAILURES.late(question) }));
+    const unreachable = (error: NodeJS.ErrnoException) => {
+      // A call that is dropped together with its connection knows why as its cause.
+      const { code, message } = (error.cause ?? error) as NodeJS.ErrnoException;
+      end({ failure: GRPC_FAILURES.unreachable(question, dialFailure(question, code, message)) });
+    };
+    session = connect(`http://${addressOf(question)}`);
+    session.on('error', unreachable);
+    call(session, question.service, end, unreachable);
+  });
+}
+
+function call(
+  session: ClientHttp2Session,
+  service: string,
+  end: (answer: GrpcAnswer | NoAnswer) => void,
+  unreachable: (error: NodeJS.ErrnoException) => void,
+): void {
+  const stream = session.request({
+    [constants.HTTP2_HEADER_METHOD]: 'POST',
+    [constants.HTTP2_HEADER_PATH]: METHOD,
+    'content-type': 'application/grpc',
+    te: 'trailers',
+    'user-agent': 'kube-probe/1.34',
+  });
+  let head: IncomingHttpHeaders = {};
+  let tail: IncomingHttpHeaders = {};
+  const pieces: Buffer[] = [];
+  let size = 0;
+  stream.on('response', (headers) => {
+    head = headers;
+  });
+  stream.on('trailers', (headers) => {
+    tail = headers;
+  });
+  stream.on('data', (piece: Buffer) => {
+    size += piece.length;
+    if (size > LONGEST_ANSWER_BYTES) end({ failure: GRPC_FAILURES.other('the response is too large') });
+    else pieces.push(piece);
+  });
+  stream.on('end', () => {
+    if (head[':status'] === undefined) unreachable(new Error('EOF'));
+    else end(answerOf({ ...head, ...tail }, Buffer.concat(pieces)));
+  });
+  stream.on('error', unreachable);
+  stream.end(framed(requestOf(service)));
+}
+
+function answerOf(headers: IncomingHttpHeaders, body: Buffer): GrpcAnswer | NoAnswer {
+  const code = Number(headers['grpc-status'] ?? -1);
+  const httpStatus = Number(headers[':status']);
+  const message = plainText(String(headers['grpc-message'] ?? ''));
+  if (code === UNIMPLEMENTED || (code < 0 && httpStatus === 404)) {
+    return { failure: `${GRPC_FAILURES.unimplemented}: ${message}` };
+  }
+  if (code !== 0) return { failure: GRPC_FAILURES.other(message || `status ${code}, HTTP ${httpStatus}`) };
+  return { serving: SERVING[statusIn(body.subarray(PREFIX_BYTES))] ?? 'UNKNOWN' };
+}
+
+/** gRPC escapes like a URL; a server may get that wrong. */
+function plainText(escaped: string): string {
+  try {
+    return decodeURIComponent(escaped);
+  } catch {
+    return escaped;
+  }
+}
+
+function framed(message: Buffer): Buffer {
+  const frame = Buffer.alloc(PREFIX_BYTES + message.length);
+  frame.writeUInt32BE(message.length, 1);
+  message.copy(frame, PREFIX_BYTES);
+  return frame;
+}
+
+/** `HealthCheckRequest { string service = 1 }` in protobuf. */
+function requestOf(service: string): Buffer {
+  const text = Buffer.from(service, 'utf8');
+  if (text.length === 0) return text;
+  const length: number[] = [];
+  for (let left = text.length; left > 0; left >>>= 7) length.push((left & 0x7f) | (left > 0x7f ? 0x80 : 0));
+  return Buffer.concat([Buffer.from([0x0a, ...length]), text]);
+}
+
+/** `HealthCheckResponse { ServingStatus status = 1 }`: one small number, absent when it is 0. */
+function statusIn(message: Buffer): number {
+  return message[0] === 0x08 ? (message[1] ?? 0) : 0;
+}

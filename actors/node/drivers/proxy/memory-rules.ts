@@ -1,0 +1,59 @@
+// The PacketRules port in memory: keeps what it is told, and says what becomes of a packet.
+import type { Clock, Random } from '../../../../messaging/ports.ts';
+import { type Packet, type PacketPlace, type Verdict, verdictOn } from '../../agent/proxy/verdict.ts';
+import type { PacketRules, PortRoute, PortRoutes, Target } from './port.ts';
+
+export interface MemoryRulesOptions extends PacketPlace {
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+export class MemoryPacketRules implements PacketRules {
+  private readonly options: MemoryRulesOptions;
+  private kept: PortRoutes = new Map();
+  private isWhole = true;
+  /** Clients that stay with their target, by route and client. */
+  private readonly stays = new Map<string, { readonly target: Target; readonly until: number }>();
+
+  constructor(options: MemoryRulesOptions) {
+    this.options = options;
+  }
+
+  async keep(_own: string, routes: PortRoutes): Promise<readonly string[]> {
+    this.kept = new Map(routes);
+    this.isWhole = true;
+    return [];
+  }
+
+  async isIntact(): Promise<boolean> {
+    return this.isWhole;
+  }
+
+  get routes(): PortRoutes {
+    return this.kept;
+  }
+
+  /** Somebody else empties the packet filter. */
+  flush(): void {
+    this.kept = new Map();
+    this.isWhole = false;
+  }
+
+  /** What becomes of the first packet of a connection. */
+  verdict(packet: Packet): Verdict {
+    return verdictOn(this.kept, packet, this.options, (...drawn) => this.choose(...drawn));
+  }
+
+  private choose({ id, affinitySeconds }: PortRoute, from: string, targets: readonly Target[]): Target {
+    const { clock, random } = this.options;
+    const drawn = targets[random.below(targets.length)]!;
+    if (affinitySeconds === undefined) return drawn;
+    const key = `${id} ${from}`;
+    const stay = this.stays.get(key);
+    const same = ({ ip, port }: Target) => ip === stay?.target.ip && port === stay.target.port;
+    const known = stay && clock.monotonic() < stay.until ? targets.find(same) : undefined;
+    const target = known ?? drawn;
+    this.stays.set(key, { target, until: clock.monotonic() + affinitySeconds * 1_000 });
+    return target;
+  }
+}

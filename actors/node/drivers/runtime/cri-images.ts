@@ -1,0 +1,56 @@
+// The calls of the runtime port that are about images.
+import type { Clock } from '../../../../messaging/ports.ts';
+import { parseImageName } from '../../agent/images/name.ts';
+import { type ContentCalls, watchPull } from './containerd-progress.ts';
+import { type Call, DEADLINE_MS, ifThere } from './cri-call.ts';
+import * as shapes from './cri-shapes.ts';
+import type { RegistryAuth, Runtime } from './port.ts';
+
+type ImageCalls = 'imageStatus' | 'listImages' | 'pullImage' | 'removeImage' | 'imageFsInfo';
+
+export function imageCalls(call: Call, content: ContentCalls, clock: Clock): Pick<Runtime, ImageCalls> {
+  return {
+    async imageStatus(image) {
+      const answer = await call('ImageStatus', { image: { image } }, { deadlineMs: DEADLINE_MS.read });
+      return answer.image ? shapes.imageFromWire(answer.image) : undefined;
+    },
+    async listImages() {
+      const [answer, status] = await Promise.all([
+        call('ListImages', {}, { deadlineMs: DEADLINE_MS.read }),
+        call('Status', { verbose: true }, { deadlineMs: DEADLINE_MS.read }),
+      ]);
+      const sandboxImage = shapes.sandboxImageFromWire(status.info ?? {});
+      return answer.images.map((image: shapes.Wire) => shapes.imageFromWire(image, sandboxImage));
+    },
+    async pullImage(image, auth, onProgress) {
+      const bound = { deadlineMs: DEADLINE_MS.pull, secrets: secretsOf(auth) };
+      const ended = new AbortController();
+      const name = parseImageName(image);
+      if (onProgress && !('problem' in name)) {
+        const { registry, repository } = name;
+        const path = repository.slice(registry.length + 1);
+        void watchPull(content, clock, { registry, path, onProgress, signal: ended.signal });
+      }
+      try {
+        return (await call('PullImage', { image: { image }, auth }, bound)).imageRef;
+      } finally {
+        ended.abort();
+      }
+    },
+    removeImage: (image) => ifThere(call('RemoveImage', { image: { image } })),
+    async imageFsInfo() {
+      const answer = await call('ImageFsInfo', {}, { deadlineMs: DEADLINE_MS.read });
+      return answer.imageFilesystems.map(shapes.filesystemFromWire);
+    },
+  };
+}
+
+/** Every form in which a runtime might quote a credential. */
+function secretsOf(auth: RegistryAuth | undefined): string[] {
+  const { username = '', password, auth: basic, identityToken, registryToken } = auth ?? {};
+  const encoded = password && Buffer.from(`${username}:${password}`).toString('base64');
+  const escaped = password && encodeURIComponent(password);
+  return [password, encoded, escaped, basic, identityToken, registryToken].filter(
+    (each) => each !== undefined,
+  );
+}

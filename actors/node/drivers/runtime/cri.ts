@@ -1,0 +1,291 @@
+// The real side of the runtime port: CRI v1 over gRPC on a unix socket. One call of the port is one call of CRI, with a
+// deadline and without retries; the agent decides what a failure means. Shapes, errors and events are in the files
+// beside this one.
+
+import { promisify } from 'node:util';
+import {
+  type Client,
+  credentials,
+  type GrpcObject,
+  loadPackageDefinition,
+  type Metadata,
+} from '@grpc/grpc-js';
+import { loadSync, type MessageTypeDefinition, type PackageDefinition } from '@grpc/proto-loader';
+import { sharedEnding } from '../../../../messaging/ending.ts';
+import type { Clock } from '../../../../messaging/ports.ts';
+import { ownFile } from '../../../../messaging/system/index.ts';
+import { TroupeError } from '../../../../schemas/errors.ts';
+import type { ContentCalls } from './containerd-progress.ts';
+import { type Call, DEADLINE_MS, ifThere } from './cri-call.ts';
+import { type GrpcFailure, runtimeError } from './cri-errors.ts';
+import { type EventCalls, runtimeEvents } from './cri-events.ts';
+import { imageCalls } from './cri-images.ts';
+import * as shapes from './cri-shapes.ts';
+import { openConnection, openProcess } from './cri-streams.ts';
+import { ExecProcesses } from './exec-processes.ts';
+import type { Runtime } from './port.ts';
+
+const LARGEST_MESSAGE_BYTES = 16 * 1024 * 1024;
+
+export interface CriOptions {
+  /** Path of the runtime's unix socket. */
+  readonly socket: string;
+  readonly clock: Clock;
+}
+
+/**
+ * Connects to a CRI v1 runtime. Nothing is sent before the first call, so it never fails.
+ *
+ * @example
+ * ```ts
+ * const runtime = connectCri({ socket: '/run/containerd/containerd.sock', clock: systemClock() });
+ * console.log(await runtime.version());
+ * ```
+ */
+export function connectCri(options: CriOptions): Runtime {
+  const stubs = openStubs(options.socket);
+  const call = callOn(stubs, options.clock);
+  const closing = sharedEnding();
+  return {
+    ...generalCalls(call),
+    ...sandboxCalls(call),
+    ...containerCalls(call),
+    ...streamCalls(call, options.clock),
+    ...statsCalls(call),
+    ...imageCalls(call, stubs.content, options.clock),
+    events: (signal) => runtimeEvents(stubs.events, options.clock, AbortSignal.any([signal, closing.signal])),
+    close() {
+      closing.abort();
+      for (const stub of stubs.all) stub.close();
+    },
+  };
+}
+
+/** Asks a runtime for its cgroup driver. Errors: `SETUP` if it does not answer. */
+export async function cgroupDriverOf({ socket, clock }: CriOptions): Promise<'systemd' | 'cgroupfs'> {
+  const stubs = openStubs(socket);
+  const call = callOn(stubs, clock);
+  const bound = { deadlineMs: DEADLINE_MS.read };
+  try {
+    // containerd 1.x has no RuntimeConfig call, but includes its configuration in the verbose status.
+    const { info } = await call('Status', { verbose: true }, bound);
+    const config = await call('RuntimeConfig', {}, bound).catch(() => undefined);
+    if (config?.linux) return config.linux.cgroupDriver === 'SYSTEMD' ? 'systemd' : 'cgroupfs';
+    const { runtimes, defaultRuntimeName } = JSON.parse(info?.config ?? '{}').containerd ?? {};
+    return runtimes?.[defaultRuntimeName]?.options?.SystemdCgroup ? 'systemd' : 'cgroupfs';
+  } catch (cause) {
+    const message = `cannot query the container runtime at ${socket}: ${(cause as Error).message}`;
+    throw new TroupeError('SETUP', message, { cause });
+  } finally {
+    for (const stub of stubs.all) stub.close();
+  }
+}
+
+function callOn(stubs: ReturnType<typeof openStubs>, clock: Clock): Call {
+  return (name, request, bound = {}) => {
+    const deadline = clock.now() + (bound.deadlineMs ?? DEADLINE_MS.work);
+    const stub = name in stubs.image ? stubs.image : stubs.runtime;
+    return new Promise((resolve, reject) => {
+      stub[name](request, { deadline }, (failure: GrpcFailure | null, answer: shapes.Wire) =>
+        failure ? reject(runtimeError(name, failure, bound.secrets)) : resolve(answer),
+      );
+    });
+  };
+}
+
+function generalCalls(call: Call): Pick<Runtime, 'version' | 'status'> {
+  return {
+    async version() {
+      const answer = await call('Version', {}, { deadlineMs: DEADLINE_MS.read });
+      const { runtimeName, runtimeVersion, runtimeApiVersion } = answer;
+      return { runtimeName, runtimeVersion, apiVersion: runtimeApiVersion };
+    },
+    async status() {
+      const answer = await call('Status', {}, { deadlineMs: DEADLINE_MS.read });
+      return shapes.statusFromWire(answer.status);
+    },
+  };
+}
+
+type SandboxCalls =
+  | 'runPodSandbox'
+  | 'stopPodSandbox'
+  | 'removePodSandbox'
+  | 'podSandboxStatus'
+  | 'listPodSandbox';
+
+function sandboxCalls(call: Call): Pick<Runtime, SandboxCalls> {
+  return {
+    async runPodSandbox(config) {
+      const request = { config: shapes.sandboxToWire(config), runtimeHandler: config.runtimeHandler ?? '' };
+      const answer = await call('RunPodSandbox', request, { deadlineMs: DEADLINE_MS.sandbox });
+      return answer.podSandboxId;
+    },
+    stopPodSandbox: (id) => ifThere(call('StopPodSandbox', { podSandboxId: id })),
+    removePodSandbox: (id) => ifThere(call('RemovePodSandbox', { podSandboxId: id })),
+    async podSandboxStatus(id) {
+      const request = { podSandboxId: id, verbose: true };
+      const answer = await call('PodSandboxStatus', request, { deadlineMs: DEADLINE_MS.read });
+      return shapes.sandboxStatusFromWire(answer.status, answer.info ?? {});
+    },
+    async listPodSandbox(filter = {}) {
+      const request = { filter: shapes.sandboxFilterToWire(filter) };
+      const answer = await call('ListPodSandbox', request, { deadlineMs: DEADLINE_MS.read });
+      return answer.items.map(shapes.sandboxFromWire);
+    },
+  };
+}
+
+type ContainerCalls =
+  | 'createContainer'
+  | 'startContainer'
+  | 'stopContainer'
+  | 'removeContainer'
+  | 'listContainers'
+  | 'containerStatus'
+  | 'updateContainerResources'
+  | 'reopenContainerLog';
+
+function containerCalls(call: Call): Pick<Runtime, ContainerCalls> {
+  return {
+    async createContainer(sandboxId, config, sandbox) {
+      const request = {
+        podSandboxId: sandboxId,
+        config: shapes.containerToWire(config),
+        sandboxConfig: shapes.sandboxToWire(sandbox),
+      };
+      return (await call('CreateContainer', request)).containerId;
+    },
+    async startContainer(id) {
+      await call('StartContainer', { containerId: id });
+    },
+    stopContainer(id, graceSeconds) {
+      const deadlineMs = DEADLINE_MS.work + graceSeconds * 1_000;
+      return ifThere(call('StopContainer', { containerId: id, timeout: graceSeconds }, { deadlineMs }));
+    },
+    removeContainer: (id) => ifThere(call('RemoveContainer', { containerId: id })),
+    async listContainers(filter = {}) {
+      const request = { filter: shapes.containerFilterToWire(filter) };
+      const answer = await call('ListContainers', request, { deadlineMs: DEADLINE_MS.read });
+      return answer.containers.map(shapes.containerFromWire);
+    },
+    async containerStatus(id) {
+      const request = { containerId: id, verbose: true };
+      const answer = await call('ContainerStatus', request, { deadlineMs: DEADLINE_MS.read });
+      return shapes.containerStatusFromWire(answer.status, answer.info ?? {});
+    },
+    async updateContainerResources(id, resources) {
+      await call('UpdateContainerResources', { containerId: id, linux: shapes.resourcesToWire(resources) });
+    },
+    async reopenContainerLog(id) {
+      await call('ReopenContainerLog', { containerId: id });
+    },
+  };
+}
+
+function streamCalls(
+  call: Call,
+  clock: Clock,
+): Pick<Runtime, 'execSync' | 'exec' | 'attach' | 'portForward'> {
+  const execs = new ExecProcesses(clock);
+  return {
+    async execSync(id, command, timeoutSeconds) {
+      const request = { containerId: id, cmd: command, timeout: timeoutSeconds };
+      // The runtime's own time-out must come first: its answer says more than a passed deadline.
+      const deadlineMs = DEADLINE_MS.read + timeoutSeconds * 1_000;
+      const answer = await execs.aside(id, command, () => call('ExecSync', request, { deadlineMs }));
+      return { stdout: answer.stdout, stderr: answer.stderr, exitCode: answer.exitCode };
+    },
+    async exec({ command, ...request }) {
+      const { containerId } = request;
+      const answer = await call(
+        'ContainerStatus',
+        { containerId, verbose: true },
+        { deadlineMs: DEADLINE_MS.read },
+      );
+      const { pid: initPid = 0 } = shapes.containerStatusFromWire(answer.status, answer.info ?? {});
+      const start = async () => {
+        const { url } = await call('Exec', { ...request, cmd: command });
+        return openProcess('Exec', url, request);
+      };
+      return execs.run({ id: containerId, initPid }, command, start);
+    },
+    async attach(request) {
+      const { url } = await call('Attach', request);
+      return openProcess('Attach', url, request);
+    },
+    async portForward(sandboxId, port) {
+      const { url } = await call('PortForward', { podSandboxId: sandboxId, port: [port] });
+      return openConnection(url, port);
+    },
+  };
+}
+
+function statsCalls(call: Call): Pick<Runtime, 'containerStats' | 'listContainerStats'> {
+  return {
+    async containerStats(id) {
+      const answer = await call('ContainerStats', { containerId: id }, { deadlineMs: DEADLINE_MS.read });
+      return shapes.statsFromWire(answer.stats);
+    },
+    async listContainerStats(filter = {}) {
+      const request = { filter: shapes.containerFilterToWire(filter) };
+      const answer = await call('ListContainerStats', request, { deadlineMs: DEADLINE_MS.read });
+      return answer.stats.map(shapes.statsFromWire);
+    },
+  };
+}
+
+interface Stubs {
+  readonly runtime: any;
+  readonly image: any;
+  readonly events: EventCalls;
+  readonly content: ContentCalls;
+  readonly all: readonly Client[];
+}
+
+const PROTOS = ['cri', 'containerd-events', 'containerd-content'];
+let loaded: PackageDefinition | undefined;
+
+function openStubs(socket: string): Stubs {
+  loaded ??= loadSync(
+    PROTOS.map((name) => ownFile(`actors/node/drivers/runtime/${name}.proto`)),
+    { keepCase: false, longs: Number, enums: String, defaults: true, oneofs: true },
+  );
+  const definition = loaded;
+  const services = loadPackageDefinition(definition) as Record<string, GrpcObject> as any;
+  const open = (Service: new (...args: any[]) => any) =>
+    new Service(`unix:${socket}`, credentials.createInsecure(), {
+      'grpc.max_receive_message_length': LARGEST_MESSAGE_BYTES,
+      'grpc.default_authority': 'localhost',
+      'grpc.use_local_subchannel_pool': 1,
+      'grpc.initial_reconnect_backoff_ms': 100,
+      'grpc.min_reconnect_backoff_ms': 100,
+      'grpc.max_reconnect_backoff_ms': 1_000,
+    });
+  const runtime = open(services.runtime.v1.RuntimeService);
+  const image = open(services.runtime.v1.ImageService);
+  const events = open(services.containerd.services.events.v1.Events);
+  const content = open(services.containerd.services.content.v1.Content);
+  return {
+    runtime,
+    image,
+    all: [runtime, image, events, content],
+    content: {
+      list: content.list.bind(content),
+      read: content.read.bind(content),
+      listStatuses: promisify(content.listStatuses.bind(content)),
+    },
+    events: {
+      subscribe: (request: shapes.Wire, metadata: Metadata) => events.subscribe(request, metadata),
+      publish: (request, metadata) => events.publish(request, metadata, ignoreFailure),
+      getContainerEvents: () => runtime.getContainerEvents({}),
+      decode(message, bytes) {
+        const name = `containerd.services.events.v1.${message}`;
+        return (definition[name] as MessageTypeDefinition<object, object>).deserialize(Buffer.from(bytes));
+      },
+    },
+  };
+}
+
+/** A proof that is not taken is sent again. */
+function ignoreFailure(): void {}

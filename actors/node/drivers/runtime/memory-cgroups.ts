@@ -1,0 +1,29 @@
+// The Cgroups port's twin: remembers bounds, holds nobody to them; others say how many processes there are.
+import type { CgroupBounds, Cgroups } from '../../agent/ports.ts';
+import { groupPath } from './cgroup-path.ts';
+
+export class MemoryCgroups implements Cgroups {
+  private readonly groups = new Map<string, CgroupBounds>();
+  /** By group; one that is not named has none. */
+  readonly processes = new Map<string, number>();
+
+  async bound(group: string, bounds: CgroupBounds): Promise<void> {
+    this.groups.set(groupPath(group), { ...bounds });
+  }
+
+  async boundsOf(group: string): Promise<CgroupBounds | undefined> {
+    return this.groups.get(groupPath(group));
+  }
+
+  async processesOf(group: string): Promise<number | undefined> {
+    const path = groupPath(group);
+    return this.groups.has(path) ? (this.processes.get(path) ?? 0) : undefined;
+  }
+
+  async remove(group: string): Promise<void> {
+    const path = groupPath(group);
+    for (const name of this.groups.keys()) {
+      if (name === path || name.startsWith(`${path}/`)) this.groups.delete(name);
+    }
+  }
+}

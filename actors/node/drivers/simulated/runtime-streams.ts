@@ -1,0 +1,176 @@
+// Streams of the simulated runtime: a program is a function that reads what comes in and writes what goes out, through
+// pipes as full as real ones get, and ends with an exit code or with its container.
+
+import type { Clock } from '../../../../messaging/ports.ts';
+import type { Connection, ExecRequest, Process, TerminalSize } from '../runtime/port.ts';
+import { SIGKILL_EXIT_CODE, type SimulatedContainer } from './runtime-container.ts';
+import { simulatedError } from './runtime-errors.ts';
+import type { SimulatedExec } from './runtime-images.ts';
+
+export interface ProgramStreams {
+  readonly input: AsyncIterable<Uint8Array>;
+  /** Resolves when the pipe has room. */
+  write(text: string | Uint8Array, to?: 'stdout' | 'stderr'): Promise<void>;
+  readonly tty: boolean;
+  /** Undefined until it was told. */
+  size(): TerminalSize | undefined;
+  /** Resolves at the next change of size. */
+  resized(): Promise<void>;
+  /** Aborted when it is killed: nobody listens any more. */
+  readonly signal: AbortSignal;
+}
+
+/** Resolves with its exit code. */
+export type SimulatedProgram = (streams: ProgramStreams) => Promise<number>;
+
+const PIPE_BYTES = 64 * 1024;
+
+export function execIn(container: SimulatedContainer, { command, tty }: ExecRequest, clock: Clock): Process {
+  const script = container.birth.run.exec?.(command) ?? { exitCode: 0 };
+  return runProgram(programOf(script, clock), { tty, container, isAttached: false });
+}
+
+export function attachTo(container: SimulatedContainer, tty: boolean): Process {
+  return runProgram(container.birth.run.attached ?? forEver, { tty, container, isAttached: true });
+}
+
+/** Prints and ends as an `execSync` of the same script would. */
+function programOf(script: SimulatedExec, clock: Clock): SimulatedProgram {
+  if (script.program) return script.program;
+  return async ({ write, signal }) => {
+    if (script.stdout) await write(script.stdout);
+    if (script.stderr) await write(script.stderr, 'stderr');
+    if (script.takesMs) await clock.sleep(script.takesMs, signal);
+    return script.exitCode;
+  };
+}
+
+/** Says nothing, until it is killed. */
+const forEver: SimulatedProgram = ({ signal }) =>
+  new Promise((resolve) => signal.addEventListener('abort', () => resolve(SIGKILL_EXIT_CODE)));
+
+class Pipe implements AsyncIterable<Uint8Array> {
+  private pieces: Uint8Array[] = [];
+  private bytes = 0;
+  private isClosed = false;
+  private readonly wakes = new Set<() => void>();
+
+  async write(piece: Uint8Array): Promise<void> {
+    while (this.bytes >= PIPE_BYTES && !this.isClosed) await this.changed();
+    if (this.isClosed) return;
+    this.pieces.push(piece.slice());
+    this.bytes += piece.length;
+    this.wake();
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.wake();
+  }
+
+  async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
+    for (;;) {
+      const piece = this.pieces.shift();
+      if (piece) {
+        this.bytes -= piece.length;
+        this.wake();
+        yield piece;
+      } else if (this.isClosed) {
+        return;
+      } else {
+        await this.changed();
+      }
+    }
+  }
+
+  private changed(): Promise<void> {
+    return new Promise((resolve) => this.wakes.add(resolve));
+  }
+
+  private wake(): void {
+    const all = [...this.wakes];
+    this.wakes.clear();
+    for (const wake of all) wake();
+  }
+}
+
+interface RunOptions {
+  readonly tty: boolean;
+  readonly container: SimulatedContainer;
+  /** It is the container's own process, whose exit code nobody who is attached is told. */
+  readonly isAttached: boolean;
+}
+
+function runProgram(program: SimulatedProgram, { tty, container, isAttached }: RunOptions): Process {
+  const [stdin, stdout, stderr] = [new Pipe(), new Pipe(), new Pipe()];
+  const killed = new AbortController();
+  const resizes = new Set<() => void>();
+  let size: TerminalSize | undefined;
+  const closed = new Promise<never>((_resolve, reject) => {
+    killed.signal.addEventListener('abort', () => {
+      reject(
+        simulatedError('other', isAttached ? 'Attach' : 'Exec', 'the connection ended without an exit code'),
+      );
+    });
+  });
+  closed.catch(() => {});
+  const work = program({
+    input: stdin,
+    write: (text, to = 'stdout') =>
+      (tty || to === 'stdout' ? stdout : stderr).write(typeof text === 'string' ? Buffer.from(text) : text),
+    tty,
+    size: () => size,
+    resized: () => new Promise((resolve) => resizes.add(resolve)),
+    signal: killed.signal,
+  });
+  const ended = container.exited().then(() => (isAttached ? 0 : SIGKILL_EXIT_CODE));
+  const exited = Promise.race([work, ended, closed]).finally(() => {
+    for (const pipe of [stdin, stdout, stderr]) pipe.close();
+  });
+  exited.catch(() => {});
+  return {
+    stdout,
+    stderr,
+    exited,
+    write: (bytes) => stdin.write(bytes),
+    endInput: async () => stdin.close(),
+    resize(next) {
+      size = next;
+      for (const tell of resizes) tell();
+      resizes.clear();
+    },
+    close: () => killed.abort(),
+  };
+}
+
+/** A connection to whichever of the containers listens on the port. */
+export function connectTo(containers: readonly SimulatedContainer[], port: number): Connection {
+  const listens = (one: SimulatedContainer) => one.state === 'running' && one.birth.run.ports?.[port];
+  const container = containers.find(listens);
+  if (!container) {
+    const text = `failed to connect to localhost:${port}: dial tcp4 127.0.0.1:${port}: connect: connection refused`;
+    const failed = Promise.reject(simulatedError('other', 'PortForward', text));
+    failed.catch(() => {});
+    return {
+      output: new ClosedPipe(),
+      failed,
+      write: async () => {},
+      end: async () => {},
+      close: () => {},
+    };
+  }
+  const program = container.birth.run.ports![port]!;
+  const run = runProgram(program, { tty: false, container, isAttached: false });
+  const over = () => {};
+  return {
+    output: run.stdout,
+    failed: run.exited.then(over, over),
+    write: run.write,
+    end: run.endInput,
+    close: run.close,
+  };
+}
+
+class ClosedPipe implements AsyncIterable<Uint8Array> {
+  async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {}
+}

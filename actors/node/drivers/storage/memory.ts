@@ -1,0 +1,143 @@
+// The Storage port in memory: for simulation and embedded clusters. What it makes lies beside the machine's volumes,
+// and outlives an agent and its pods as a disk does. It takes the steps in the order of the real one, and refuses
+// others.
+
+import { checkOrder, missingPath, unknownDriver, unknownProvisioner } from '../../agent/storage/rules.ts';
+import { directoryMode } from '../../agent/volumes/ownership.ts';
+import { checkPath } from '../files/paths.ts';
+import type { MemoryVolumes } from '../volumes/memory.ts';
+import { type HostPathType, VolumeProblem } from '../volumes/port.ts';
+import type { MachineVolume, Storage, VolumeUse } from './port.ts';
+import { LOCAL_PATH, LOOP, ON_THIS_NODE } from './port.ts';
+
+const ROOT = '/memory/persistent';
+
+export class MemoryStorage implements Storage {
+  readonly provisioners = [LOCAL_PATH, LOOP];
+  readonly topology = {};
+  readonly topologyKeys = ON_THIS_NODE;
+  private readonly volumes: MemoryVolumes;
+
+  constructor(volumes: MemoryVolumes) {
+    this.volumes = volumes;
+  }
+
+  follow(): () => void {
+    return () => {};
+  }
+
+  readSecretsFrom(): void {}
+
+  async provision(order: Parameters<Storage['provision']>[0]) {
+    const { provisioner, sizeBytes, volumeMode } = order;
+    this.checkServed(provisioner);
+    checkOrder(order);
+    const path = pathOf(order);
+    const isSized = provisioner === LOOP;
+    if (!this.tree.raw(path)) {
+      const directory = { kind: 'directory', mode: isSized ? 0o755 : 0o777, group: 0 } as const;
+      const limitBytes = isSized ? sizeBytes : undefined;
+      this.tree.put(path, volumeMode === 'Block' ? { kind: 'blockDevice' } : { ...directory, limitBytes });
+    }
+    return { done: true as const, capacityBytes: sizeBytes, source: { local: { path } }, isOnNode: true };
+  }
+
+  async unprovision(order: Parameters<Storage['unprovision']>[0]): Promise<void> {
+    this.checkServed(order.provisioner);
+    this.tree.remove(pathOf(order));
+  }
+
+  async expand(order: Parameters<Storage['expand']>[0]) {
+    this.checkServed(order.provisioner);
+    const path = pathOf(order);
+    const found = this.tree.raw(path);
+    if (!found) throw missingPath(path);
+    if (found.kind === 'directory' && found.limitBytes !== undefined) {
+      this.tree.put(path, { ...found, limitBytes: Math.max(found.limitBytes, order.sizeBytes) });
+    }
+    return { done: true as const, capacityBytes: order.sizeBytes };
+  }
+
+  async snapshot({ driver }: { driver: string }): Promise<never> {
+    throw unknownDriver(driver);
+  }
+
+  async unsnapshot({ driver }: { driver: string }): Promise<never> {
+    throw unknownDriver(driver);
+  }
+
+  nameFor(): string | undefined {
+    return undefined;
+  }
+
+  async takeFrom(): Promise<void> {}
+
+  async stage({ name, source }: MachineVolume): Promise<void> {
+    const path = this.placeOf(source);
+    const type = source.hostPath && ((source.hostPath.type || 'DirectoryOrCreate') as HostPathType);
+    if (type && !(type === 'DirectoryOrCreate' && this.tree.at(path)))
+      await this.volumes.checkHostPath(path, type);
+    if (!this.tree.at(path)) throw missingPath(path);
+    this.tree.mount(this.stagedAt(name), path);
+  }
+
+  async publish(
+    { name, source }: MachineVolume,
+    path: string,
+    { group, isReadOnly }: VolumeUse,
+  ): Promise<void> {
+    if (!this.isStaged(name)) throw new Error(`volume ${name} is not staged`);
+    const place = this.placeOf(source);
+    const found = this.tree.at(place);
+    if (!found) throw missingPath(place);
+    if (found.kind === 'directory' && group !== undefined && !isReadOnly) {
+      this.tree.put(place, { ...found, group, mode: directoryMode(found.mode, group) });
+    }
+    this.tree.mount(this.volumes.absolute(path), place);
+  }
+
+  async usedBytes({ isBlock }: MachineVolume, path: string): Promise<number | undefined> {
+    return isBlock ? undefined : this.volumes.usageBytes(path);
+  }
+
+  async unpublish(_volume: MachineVolume, path: string): Promise<void> {
+    this.tree.unmount(this.volumes.absolute(path));
+  }
+
+  async unstage({ name, source }: MachineVolume): Promise<void> {
+    const place = this.placeOf(source);
+    const user = this.tree.mountsOf(place).find((point) => point !== this.stagedAt(name));
+    if (this.isStaged(name) && user !== undefined) {
+      throw new Error(`volume ${name} is still in use at ${user}`);
+    }
+    this.tree.unmount(this.stagedAt(name));
+  }
+
+  close(): void {}
+
+  private get tree() {
+    return this.volumes.tree;
+  }
+
+  private stagedAt(name: string): string {
+    return this.volumes.absolute(`staged/${name}`);
+  }
+
+  private isStaged(name: string): boolean {
+    return this.tree.mountPoints().includes(this.stagedAt(name));
+  }
+
+  private checkServed(provisioner: string): void {
+    if (!this.provisioners.includes(provisioner)) throw unknownProvisioner(provisioner);
+  }
+
+  private placeOf({ local, hostPath }: MachineVolume['source']): string {
+    const path = (local ?? hostPath)?.path;
+    if (typeof path === 'string') return path;
+    throw new VolumeProblem('this node simulates volumes and supports only the types local and hostPath');
+  }
+}
+
+function pathOf({ name, provisioner }: { name: string; provisioner: string }): string {
+  return `${ROOT}/${provisioner === LOOP ? 'loop' : 'local-path'}/${checkPath(name)}`;
+}

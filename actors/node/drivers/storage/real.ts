@@ -1,0 +1,261 @@
+// The Storage port on this machine. What it makes lies below a directory of its own, which nobody empties unasked;
+// what is mounted lies among the machine's volumes, where the container runtime sees it and the next agent finds it.
+import { existsSync, readdirSync } from 'node:fs';
+import { chmod, mkdir, rename, rm, rmdir } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import type { Clock, Trace } from '../../../../messaging/ports.ts';
+import type {
+  Expand,
+  ExpandAnswer,
+  Provision,
+  ProvisionAnswer,
+  Unprovision,
+} from '../../../volume/protocol.ts';
+import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../../volume/snapshot/protocol.ts';
+import type { References } from '../../agent/references/port.ts';
+import { checkOrder, fileSystemOf, unknownProvisioner } from '../../agent/storage/rules.ts';
+import { checkPath } from '../files/paths.ts';
+import { isMounted } from '../runtime/mounts.ts';
+import { runProgram } from '../runtime/programs.ts';
+import { VolumeProblem, type Volumes } from '../volumes/port.ts';
+import { CsiDrivers } from './csi/drivers.ts';
+import { DriverSecrets } from './csi/secrets.ts';
+import { removeSnapshot, takeSnapshot } from './csi/snapshots.ts';
+import { CsiVolumes } from './csi/volumes.ts';
+import { LOOP, type MachineVolume, ON_THIS_NODE, type Storage, type VolumeUse } from './port.ts';
+import { shareWith } from './real-group.ts';
+import { forgetImage, growImage, makeImage } from './real-images.ts';
+import { nfsKind, pathKind, type VolumeKind } from './real-kinds.ts';
+import { countingMount, limitDirectory } from './real-quota.ts';
+import { regainRoom } from './real-room.ts';
+
+const STAGED = 'staged';
+const PRIVATE = 0o700;
+/** Whoever the containers run as may write. */
+const OPEN = 0o777;
+
+export interface RealStorageOptions {
+  /** Holds the data of volumes that are made here. */
+  readonly directory: string;
+  /** Below which volumes are mounted. */
+  readonly volumes: Volumes;
+  /** Where CSI drivers register. */
+  readonly registry: string;
+  readonly clock: Clock;
+  readonly trace: Trace;
+}
+
+/** Resolves when the CSI drivers that are there are known. */
+export async function openStorage(options: RealStorageOptions): Promise<Storage> {
+  const { directory } = options;
+  for (const folder of FOLDERS) await mkdir(join(directory, folder), { recursive: true, mode: PRIVATE });
+  const storage = new RealStorage(options);
+  await storage.open();
+  return storage;
+}
+
+const BUILT_IN = Object.keys(ON_THIS_NODE);
+const FOLDERS = ['local-path', 'loop'];
+
+/** Names of the volumes that were made in this directory. */
+export function madeVolumes(directory: string): string[] {
+  const names = (folder: string) => {
+    const at = join(directory, folder);
+    return existsSync(at) ? readdirSync(at) : [];
+  };
+  return FOLDERS.flatMap(names).filter((name) => !name.startsWith('.'));
+}
+
+class RealStorage implements Storage {
+  private readonly directory: string;
+  private readonly volumes: Volumes;
+  private readonly drivers: CsiDrivers;
+  private readonly csi: CsiVolumes;
+  private readonly secrets = new DriverSecrets();
+  /** Where the disk of volumes that are directories is mounted, if it can keep them to their sizes. */
+  private counting: Promise<string | undefined> | undefined;
+  private readonly followers = new Set<() => void>();
+
+  constructor({ directory, volumes, registry, clock, trace }: RealStorageOptions) {
+    this.directory = directory;
+    this.volumes = volumes;
+    const onChange = () => {
+      for (const changed of this.followers) changed();
+    };
+    this.drivers = new CsiDrivers({ directory: registry, clock, trace, onChange });
+    this.csi = new CsiVolumes((name) => this.drivers.named(name), this.secrets);
+  }
+
+  open(): Promise<void> {
+    return this.drivers.open();
+  }
+
+  get provisioners(): readonly string[] {
+    return [...BUILT_IN, ...this.drivers.names];
+  }
+
+  get topology(): Readonly<Record<string, string>> {
+    return this.drivers.topology;
+  }
+
+  get topologyKeys(): Storage['topologyKeys'] {
+    return { ...ON_THIS_NODE, ...this.drivers.topologyKeys };
+  }
+
+  get volumeLimits(): Storage['volumeLimits'] {
+    return this.drivers.volumeLimits;
+  }
+
+  follow(changed: () => void): () => void {
+    const follower = () => changed();
+    this.followers.add(follower);
+    return () => this.followers.delete(follower);
+  }
+
+  readSecretsFrom(references: Pick<References, 'get'>): void {
+    this.secrets.readFrom(references);
+  }
+
+  async provision(order: Provision): Promise<ProvisionAnswer> {
+    if (this.isOfDriver(order)) return this.csi.provision(order);
+    const path = this.pathOf(order);
+    const { provisioner, sizeBytes } = order;
+    checkOrder(order);
+    const made = { done: true, capacityBytes: sizeBytes, isOnNode: true } as const;
+    if (provisioner === LOOP) {
+      const fsType = order.volumeMode === 'Filesystem' ? fileSystemOf(order.parameters) : undefined;
+      await makeImage(path, sizeBytes, fsType);
+      return { ...made, source: { local: { path, ...(fsType && { fsType }) } } };
+    }
+    await mkdir(path, { recursive: true });
+    await chmod(path, OPEN);
+    await this.limit(path, sizeBytes);
+    return { ...made, source: { local: { path } } };
+  }
+
+  async unprovision(order: Unprovision): Promise<void> {
+    if (this.isOfDriver(order)) return this.csi.unprovision(order);
+    const path = this.pathOf(order);
+    if (order.provisioner === LOOP) await forgetImage(path);
+    // From here on it is not found any more, however long its removal takes.
+    const gone = join(dirname(path), `.gone-${order.name}`);
+    await rename(path, gone).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'ENOENT' && error.code !== 'ENOTEMPTY') throw error;
+    });
+    await rm(gone, { recursive: true, force: true });
+    await rm(path, { recursive: true, force: true });
+  }
+
+  async expand(order: Expand, usedAt?: string): Promise<ExpandAnswer> {
+    if (this.isOfDriver(order)) {
+      const target = usedAt && this.volumes.absolute(usedAt);
+      return this.csi.expand(order, { ...this.placeOf(order), ...(target && { target }) });
+    }
+    const path = this.pathOf(order);
+    const { provisioner, sizeBytes } = order;
+    if (provisioner !== LOOP) await this.limit(path, sizeBytes);
+    else if (!(await growImage(path, sizeBytes))) return { done: false, isInUse: true };
+    return { done: true, capacityBytes: sizeBytes };
+  }
+
+  async snapshot(order: TakeSnapshot): Promise<SnapshotAnswer> {
+    return takeSnapshot(this.drivers.named(order.driver), order);
+  }
+
+  async unsnapshot(order: RemoveSnapshot): Promise<void> {
+    await removeSnapshot(this.drivers.named(order.driver), order);
+  }
+
+  nameFor({ source }: MachineVolume): string | undefined {
+    return source.csi && this.drivers.machineFor(source.csi.driver as string);
+  }
+
+  async takeFrom(lostMachines: readonly string[], volume: MachineVolume): Promise<void> {
+    if (volume.source.csi) await this.csi.takeFrom(lostMachines, volume);
+  }
+
+  async stage(volume: MachineVolume): Promise<void> {
+    const path = volume.source.local?.path;
+    const isOwnImage = typeof path === 'string' && dirname(path) === join(this.directory, 'loop');
+    if (isOwnImage && existsSync(path)) await regainRoom(path);
+    // It would give back the room that the image has for what is written later.
+    const mountOptions = volume.mountOptions.filter((option) => !isOwnImage || option !== 'discard');
+    await this.kindOf(volume).stage({ ...volume, mountOptions }, this.placeOf(volume));
+  }
+
+  async publish(volume: MachineVolume, path: string, use: VolumeUse): Promise<void> {
+    const target = this.volumes.mountPoint(path);
+    await this.kindOf(volume).publish(volume, { ...this.placeOf(volume), target }, use);
+    if (use.group === undefined || use.isReadOnly || !takesGroup(volume)) return;
+    await shareWith(use.group, target, use.isGroupKept === true);
+  }
+
+  async usedBytes(volume: MachineVolume, path: string): Promise<number | undefined> {
+    if (volume.isBlock) return undefined;
+    const told = volume.source.csi && (await this.csi.usedBytes(volume, this.volumes.absolute(path)));
+    if (told !== undefined) return told;
+    // What has a file system of its own need not be counted file by file.
+    const { staged } = this.placeOf(volume);
+    return (await isMounted(staged)) ? usedOf(staged) : this.volumes.usageBytes(path);
+  }
+
+  async unpublish(volume: MachineVolume, path: string): Promise<void> {
+    const target = this.volumes.absolute(path);
+    await this.kindOf(volume).unpublish(volume, { ...this.placeOf(volume), target });
+    // The pod's own folder goes with the last of its volumes.
+    await rmdir(dirname(target)).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'ENOTEMPTY' && error.code !== 'ENOENT') throw error;
+    });
+  }
+
+  unstage(volume: MachineVolume): Promise<void> {
+    return this.kindOf(volume).unstage(volume, this.placeOf(volume));
+  }
+
+  close(): void {
+    this.drivers.close();
+  }
+
+  private async limit(path: string, sizeBytes: number): Promise<void> {
+    this.counting ??= countingMount(this.directory);
+    const mountPoint = await this.counting;
+    if (mountPoint !== undefined) await limitDirectory(mountPoint, path, sizeBytes);
+  }
+
+  /** Errors: UNSERVED when nobody here is called so. */
+  private isOfDriver({ provisioner }: { provisioner: string }): boolean {
+    if (!this.provisioners.includes(provisioner)) throw unknownProvisioner(provisioner);
+    return !BUILT_IN.includes(provisioner);
+  }
+
+  private kindOf({ source }: MachineVolume): VolumeKind {
+    if (source.local || source.hostPath) return pathKind;
+    if (source.nfs) return nfsKind;
+    if (source.csi) return this.csi;
+    throw new VolumeProblem('volumes of this type are not supported');
+  }
+
+  private placeOf({ name }: { name: string }) {
+    return { staged: this.volumes.absolute(`${STAGED}/${name}`) };
+  }
+
+  private pathOf({ name, provisioner }: { name: string; provisioner: string }): string {
+    checkPath(name);
+    if (name.includes('/')) throw new VolumeProblem(`${name} is not a valid volume name`);
+    return join(this.directory, provisioner === LOOP ? `loop/${name}` : `local-path/${name}`);
+  }
+}
+
+/** Asked by a program, which can be given up when a server is away. */
+async function usedOf(mountPoint: string): Promise<number | undefined> {
+  const { stdout } = await runProgram('df', ['--block-size=1', '--output=used', mountPoint]);
+  const usedBytes = Number(stdout.split('\n')[1]);
+  return usedBytes > 0 ? usedBytes : undefined;
+}
+
+/** Files that are others' too keep their groups, as in Kubernetes. */
+function takesGroup({ source, isBlock, accessModes }: MachineVolume): boolean {
+  const { hostPath, nfs, csi } = source;
+  if (isBlock || hostPath || nfs) return false;
+  return !csi || (csi.fsType !== undefined && !accessModes.some((mode) => mode.endsWith('Many')));
+}

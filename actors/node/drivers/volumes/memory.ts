@@ -1,0 +1,205 @@
+// The Volumes port in memory: for simulation and embedded clusters. It outlives an agent as a machine's disk does, is
+// as strict as the real one, and lets simulated containers read and write what they have mounted.
+
+import { directoryMode, fileMode } from '../../agent/volumes/ownership.ts';
+import { checkPayloadPath, partsOf, topNames } from '../../agent/volumes/paths.ts';
+import { checkPath } from '../files/paths.ts';
+import type { Mount } from '../runtime/port.ts';
+import { MemoryTree, type TreeNode } from './memory-tree.ts';
+import { type HostPathType, type Owner, type Payload, VolumeProblem, type Volumes } from './port.ts';
+
+const ROOT = '/memory/volumes';
+const DATA = '..data';
+const HOSTS = '127.0.0.1\tlocalhost\n';
+
+type Made = Exclude<HostPathType, '' | 'DirectoryOrCreate' | 'FileOrCreate'>;
+
+const KINDS: Record<Made, readonly [words: string, kind: TreeNode['kind']]> = {
+  Directory: ['directory', 'directory'],
+  File: ['file', 'file'],
+  Socket: ['socket file', 'socket'],
+  CharDevice: ['character device', 'charDevice'],
+  BlockDevice: ['block device', 'blockDevice'],
+};
+
+export class MemoryVolumes implements Volumes {
+  /** The whole machine, volumes included. */
+  readonly tree = new MemoryTree();
+  private trees = 0;
+
+  constructor() {
+    this.tree.put(ROOT, { kind: 'directory', mode: 0o700, group: 0 });
+    this.tree.put('/etc/hosts', fileOf(new TextEncoder().encode(HOSTS), 0o644));
+  }
+
+  absolute(path: string): string {
+    return `${ROOT}/${checkPath(path)}`;
+  }
+
+  mountPoint(path: string): string {
+    return this.absolute(path);
+  }
+
+  async makeDirectory(path: string, { mode, group }: Owner): Promise<boolean> {
+    const target = this.absolute(path);
+    if (this.tree.raw(target)?.kind === 'directory') return false;
+    this.tree.put(target, { kind: 'directory', mode: directoryMode(mode, group), group: group ?? 0 });
+    return true;
+  }
+
+  async mountMemory(path: string, { mode, group }: Owner, sizeBytes?: number): Promise<boolean> {
+    const target = this.absolute(path);
+    const found = this.tree.raw(target);
+    if (found?.kind === 'directory' && found.limitBytes !== undefined) return false;
+    const limitBytes = sizeBytes ?? Number.POSITIVE_INFINITY;
+    this.tree.put(target, {
+      kind: 'directory',
+      mode: directoryMode(mode, group),
+      group: group ?? 0,
+      limitBytes,
+    });
+    return true;
+  }
+
+  async writeFile(path: string, content: Uint8Array, mode: number): Promise<void> {
+    this.tree.put(this.absolute(path), fileOf(content.slice(), mode));
+  }
+
+  async publish(path: string, payload: Payload, group?: number): Promise<boolean> {
+    for (const name of payload.keys()) checkPayloadPath(name);
+    const root = this.absolute(path);
+    if (this.holds(`${root}/${DATA}`, payload, group)) return false;
+    this.trees += 1;
+    const next = `..${this.trees}`;
+    const before = this.tree.raw(`${root}/${DATA}`);
+    this.tree.put(`${root}/${next}`, {
+      kind: 'directory',
+      mode: directoryMode(0o755, group),
+      group: group ?? 0,
+    });
+    for (const [name, { content, mode }] of payload) {
+      this.tree.put(`${root}/${next}/${name}`, fileOf(content.slice(), fileMode(mode, group), group));
+    }
+    this.tree.put(`${root}/${DATA}`, { kind: 'link', target: next });
+    const names = topNames(payload.keys());
+    for (const name of this.tree.names(root)) {
+      const isLink = this.tree.raw(`${root}/${name}`)?.kind === 'link';
+      if (isLink && !name.startsWith('..') && !names.includes(name)) this.tree.remove(`${root}/${name}`);
+    }
+    for (const name of names) this.tree.put(`${root}/${name}`, { kind: 'link', target: `${DATA}/${name}` });
+    if (before?.kind === 'link') this.tree.remove(`${root}/${before.target}`);
+    return true;
+  }
+
+  async bind(source: string, subPath: string, target: string): Promise<string> {
+    const place = this.absolute(target);
+    const leaving = () =>
+      new VolumeProblem(`subPath "${subPath}" is not within the volume: a symlink points outside it`);
+    const found = this.tree.within(source, partsOf(subPath), leaving);
+    this.tree.unmount(place);
+    this.tree.put(place, { kind: 'directory', mode: 0o700, group: 0 });
+    this.tree.mount(place, found);
+    return place;
+  }
+
+  async checkHostPath(path: string, type: HostPathType): Promise<void> {
+    if (type === '') return;
+    const found = this.tree.at(path);
+    if (!found && type === 'DirectoryOrCreate') {
+      this.tree.put(path, { kind: 'directory', mode: 0o755, group: 0 });
+      return;
+    }
+    if (!found && type === 'FileOrCreate') {
+      const folder = path.slice(0, path.lastIndexOf('/'));
+      if (folder !== '' && !this.tree.at(folder)) {
+        throw new VolumeProblem(`cannot create hostPath: ${path}: ENOENT`);
+      }
+      this.tree.put(path, fileOf(new Uint8Array(0), 0o644));
+      return;
+    }
+    const [words, kind] = KINDS[type.replace('OrCreate', '') as Made];
+    if (found?.kind !== kind) {
+      throw new VolumeProblem(`hostPath type check failed: ${path} is not a ${words}`);
+    }
+  }
+
+  async readTail(path: string, maxBytes: number): Promise<Uint8Array> {
+    const content = this.content(this.absolute(path)) ?? new Uint8Array(0);
+    return content.slice(Math.max(0, content.length - maxBytes));
+  }
+
+  async readMachine(path: string): Promise<Uint8Array | undefined> {
+    return this.content(path);
+  }
+
+  async usageBytes(path: string): Promise<number> {
+    return this.tree.bytes(this.absolute(path));
+  }
+
+  async list(path: string): Promise<string[]> {
+    return this.tree.names(this.absolute(path));
+  }
+
+  async remove(path: string): Promise<void> {
+    this.tree.remove(this.absolute(path));
+  }
+
+  /** What a container with these mounts reads at a path, as text; undefined when there is no file. */
+  read(mounts: readonly Mount[], containerPath: string): string | undefined {
+    const place = placeOf(mounts, containerPath);
+    const content = place && this.content(place.path);
+    return content && new TextDecoder().decode(content);
+  }
+
+  /** A container with these mounts writes a file. Throws as the kernel would: read-only, or full. */
+  write(mounts: readonly Mount[], containerPath: string, text: string): void {
+    const place = placeOf(mounts, containerPath);
+    if (!place) return;
+    if (place.mount.readonly) throw new Error('Read-only file system');
+    const real = this.tree.real(place.path)!;
+    const content = new TextEncoder().encode(text);
+    const bound = this.tree.bounded(real);
+    const before = this.tree.at(real)?.kind === 'file' ? this.tree.bytes(real) : 0;
+    if (bound && this.tree.bytes(bound.path) - before + content.length > bound.limitBytes) {
+      throw new Error('No space left on device');
+    }
+    this.tree.put(real, fileOf(content, 0o644));
+  }
+
+  private content(path: string): Uint8Array | undefined {
+    const node = this.tree.at(path);
+    return node?.kind === 'file' ? node.content.slice() : undefined;
+  }
+
+  private holds(data: string, payload: Payload, group: number | undefined): boolean {
+    const real = this.tree.raw(data)?.kind === 'link' ? this.tree.real(data) : undefined;
+    if (real === undefined || this.filesBelow(real).length !== payload.size) return false;
+    return [...payload].every(([name, { content, mode }]) => {
+      const node = this.tree.at(`${real}/${name}`);
+      if (node?.kind !== 'file' || node.mode !== fileMode(mode, group)) return false;
+      return node.content.length === content.length && node.content.every((byte, i) => byte === content[i]);
+    });
+  }
+
+  private filesBelow(path: string): string[] {
+    return this.tree.names(path).flatMap((name) => {
+      const one = `${path}/${name}`;
+      return this.tree.raw(one)?.kind === 'directory' ? this.filesBelow(one) : [one];
+    });
+  }
+}
+
+/** Where on the machine a container's path is: that of the innermost mount around it. */
+function placeOf(mounts: readonly Mount[], path: string): { path: string; mount: Mount } | undefined {
+  const around = mounts
+    .filter(({ containerPath: at }) => path === at || path.startsWith(at.endsWith('/') ? at : `${at}/`))
+    .sort((a, b) => b.containerPath.length - a.containerPath.length);
+  const [mount] = around;
+  if (!mount) return undefined;
+  const rest = path.slice(mount.containerPath.replace(/\/$/, '').length);
+  return { path: `${mount.hostPath}${rest}`, mount };
+}
+
+function fileOf(content: Uint8Array, mode: number, group = 0): TreeNode {
+  return { kind: 'file', content, mode, group };
+}

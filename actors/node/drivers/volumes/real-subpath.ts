@@ -1,0 +1,122 @@
+// Finds a path within a volume step by step, so that nobody who can write to the volume can lead it out: every step
+// opens one name in a directory that is held open already, without following a link; links are read and walked the
+// same way, and `..` in them never climbs above the volume. What was found stays held until it is mounted: swapping a
+// directory for a link in between changes nothing.
+import { constants } from 'node:fs';
+import { type FileHandle, mkdir, open, readlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { partsOf } from '../../agent/volumes/paths.ts';
+import { VolumeProblem } from './port.ts';
+
+/** Only the place of a file, without the right to read it. Node has no name for it; the number is Linux's. */
+const O_PATH = 0o10000000;
+const FLAGS = O_PATH | constants.O_NOFOLLOW;
+const MOST_LINKS = 40;
+
+/** Where a held file is, whatever its name has become. */
+export const heldPath = (handle: FileHandle): string => `/proc/self/fd/${handle.fd}`;
+
+/** The file or directory at `subPath` of the volume, held open; missing directories are made like their parent. */
+export async function holdSubPath(volume: string, subPath: string): Promise<FileHandle> {
+  const walk = new Walk(subPath);
+  try {
+    await walk.begin(volume);
+    await walk.go(partsOf(subPath));
+    return walk.take();
+  } finally {
+    await walk.close();
+  }
+}
+
+class Walk {
+  private readonly subPath: string;
+  /** The way from the volume to here. */
+  private readonly way: FileHandle[] = [];
+  private links = 0;
+
+  constructor(subPath: string) {
+    this.subPath = subPath;
+  }
+
+  async begin(volume: string): Promise<void> {
+    this.way.push(await open(volume, O_PATH));
+  }
+
+  async go(parts: readonly string[]): Promise<void> {
+    const waiting = [...parts];
+    for (let name = waiting.shift(); name !== undefined; name = waiting.shift()) {
+      if (name === '' || name === '.') continue;
+      if (name === '..') await this.up();
+      else waiting.unshift(...(await this.step(name)));
+    }
+  }
+
+  /** Enters `name`; a link is not entered, its parts are returned to be walked instead. */
+  private async step(name: string): Promise<string[]> {
+    const here = join(heldPath(this.way.at(-1)!), name);
+    const found = await this.opened(here);
+    const status = await found.stat();
+    if (!status.isSymbolicLink()) {
+      this.way.push(found);
+      return [];
+    }
+    await found.close();
+    this.links += 1;
+    // Somebody who puts something else there between the two looks gets it looked at the next time.
+    const target = await readlink(here).catch(() => {
+      throw new VolumeProblem(`subPath "${this.subPath}" changed while it was being resolved`);
+    });
+    if (target.startsWith('/') || this.links > MOST_LINKS) throw this.escape();
+    return target.split('/');
+  }
+
+  private async opened(path: string): Promise<FileHandle> {
+    try {
+      return await open(path, FLAGS);
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException;
+      if (code === 'ENOTDIR')
+        throw new VolumeProblem(`subPath "${this.subPath}" has a component that is not a directory`);
+      if (code !== 'ENOENT') throw error;
+    }
+    const { mode, uid, gid } = await this.way.at(-1)!.stat();
+    try {
+      await mkdir(path, { mode: mode & 0o777 });
+      await this.make(path, mode, uid, gid);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+    }
+    return open(path, FLAGS);
+  }
+
+  /** A directory just made gets its parent's mode and owner, through a handle that cannot be a link. */
+  private async make(path: string, mode: number, uid: number, gid: number): Promise<void> {
+    const made = await open(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
+    try {
+      await made.chown(uid, gid);
+      await made.chmod(mode & 0o7777);
+    } finally {
+      await made.close();
+    }
+  }
+
+  private async up(): Promise<void> {
+    if (this.way.length < 2) throw this.escape();
+    await this.way.pop()!.close();
+  }
+
+  private escape(): VolumeProblem {
+    return new VolumeProblem(
+      `subPath "${this.subPath}" is not within the volume: a symlink points outside it`,
+    );
+  }
+
+  /** Hands over what was found. */
+  take(): FileHandle {
+    return this.way.pop()!;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all(this.way.splice(0).map((handle) => handle.close()));
+  }
+}

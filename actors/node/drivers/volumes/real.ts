@@ -1,0 +1,211 @@
+// The Volumes port on a directory of the machine. The directory is mounted on itself and shared, so that what the agent
+// mounts in it is seen by a container runtime in a mount namespace of its own, and lives on when the agent dies.
+// Below `memory` lies one file system in memory for what must never be on a disk.
+import { constants } from 'node:fs';
+import {
+  chmod,
+  chown,
+  lstat,
+  mkdir,
+  open,
+  readdir,
+  readFile,
+  realpath,
+  rename,
+  rm,
+  stat,
+  writeFile,
+} from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { directoryMode } from '../../agent/volumes/ownership.ts';
+import { checkPath } from '../files/paths.ts';
+import { isMounted, mount, mountsBelow, unmountAll } from '../runtime/mounts.ts';
+import { listenerOf } from '../runtime/processes.ts';
+import { runProgram } from '../runtime/programs.ts';
+import {
+  type HostPathType,
+  IN_MEMORY,
+  type Owner,
+  type Payload,
+  VolumeProblem,
+  type Volumes,
+} from './port.ts';
+import { checkMachinePath } from './real-host-path.ts';
+import { heldPath, holdSubPath } from './real-subpath.ts';
+import { publishTree } from './real-tree.ts';
+
+const PRIVATE = 0o700;
+
+/**
+ * Opens the directory, making and mounting what is missing. Needs root. Errors: the machine's own. A runtime that was
+ * there before, listening on `socket`, may not see what is mounted: volumes that need it are then refused.
+ */
+export async function openVolumes(directory: string, socket?: string): Promise<Volumes> {
+  await mkdir(directory, { recursive: true, mode: PRIVATE });
+  const root = await realpath(directory);
+  await chmod(root, PRIVATE);
+  if (!(await isMounted(root))) await mount('--bind', root, root);
+  await mount('--make-shared', root);
+  await new RealVolumes(root, true).mountMemory(IN_MEMORY, { mode: PRIVATE });
+  const runtime = socket === undefined ? undefined : listenerOf(socket);
+  const isSeen = runtime === undefined || (await mountsBelow(root, runtime)).includes(join(root, IN_MEMORY));
+  return new RealVolumes(root, isSeen);
+}
+
+/** Unmounts and removes all there is. Idempotent. */
+export async function removeVolumes(directory: string): Promise<void> {
+  const root = await realpath(directory).catch(() => undefined);
+  if (root === undefined) return;
+  await unmountAll(root);
+  await rm(root, { recursive: true, force: true });
+}
+
+class RealVolumes implements Volumes {
+  private readonly root: string;
+  /** The runtime sees what is mounted here. */
+  private readonly isSeen: boolean;
+
+  constructor(root: string, isSeen: boolean) {
+    this.root = root;
+    this.isSeen = isSeen;
+  }
+
+  absolute(path: string): string {
+    return join(this.root, checkPath(path));
+  }
+
+  mountPoint(path: string): string {
+    this.mustBeSeen();
+    return this.absolute(path);
+  }
+
+  async makeDirectory(path: string, { mode, group }: Owner): Promise<boolean> {
+    const target = this.absolute(path);
+    if (path.startsWith(`${IN_MEMORY}/`)) this.mustBeSeen();
+    const found = await lstat(target).catch(whenMissing(undefined));
+    if (found?.isDirectory()) return false;
+    await mkdir(dirname(target), { recursive: true, mode: PRIVATE });
+    // Made whole beside its place: a crash in between must not leave one with another mode.
+    const made = `${target}.new`;
+    await rm(made, { recursive: true, force: true });
+    await mkdir(made, { mode: PRIVATE });
+    if (group !== undefined) await chown(made, 0, group);
+    await chmod(made, directoryMode(mode, group));
+    await rename(made, target);
+    return true;
+  }
+
+  async mountMemory(path: string, owner: Owner, sizeBytes?: number): Promise<boolean> {
+    const target = this.absolute(path);
+    this.mustBeSeen();
+    if (await isMounted(target)) return false;
+    await mkdir(target, { recursive: true, mode: PRIVATE });
+    const { mode, group } = owner;
+    const options = [`mode=${directoryMode(mode, group).toString(8)}`];
+    if (group !== undefined) options.push(`gid=${group}`);
+    if (sizeBytes !== undefined) options.push(`size=${sizeBytes}`);
+    await mount('-t', 'tmpfs', '-o', options.join(','), 'tmpfs', target);
+    return true;
+  }
+
+  async writeFile(path: string, content: Uint8Array, mode: number): Promise<void> {
+    const target = this.absolute(path);
+    await mkdir(dirname(target), { recursive: true, mode: PRIVATE });
+    const { O_WRONLY, O_CREAT, O_TRUNC, O_NOFOLLOW } = constants;
+    const file = await open(target, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW, mode);
+    try {
+      await file.chmod(mode);
+      await writeFile(file, content);
+    } finally {
+      await file.close();
+    }
+  }
+
+  publish(path: string, payload: Payload, group?: number, mountPoints?: readonly string[]): Promise<boolean> {
+    return publishTree(this.absolute(path), payload, group, mountPoints);
+  }
+
+  async bind(source: string, subPath: string, target: string): Promise<string> {
+    const place = this.absolute(target);
+    this.mustBeSeen();
+    const held = await holdSubPath(source, subPath);
+    try {
+      const wanted = await held.stat();
+      await unmountAll(place);
+      await mkdir(dirname(place), { recursive: true, mode: PRIVATE });
+      await rm(place, { recursive: true, force: true });
+      if (wanted.isDirectory()) await mkdir(place, { mode: PRIVATE });
+      else await writeFile(place, '', { mode: 0o600 });
+      // By the number of the open file, in the words of another process, and taken as it is.
+      const here = heldPath(held).replace('self', String(process.pid));
+      await mount('--no-canonicalize', '--bind', here, place);
+      const got = await stat(place);
+      if (got.ino !== wanted.ino || got.dev !== wanted.dev) {
+        await unmountAll(place);
+        throw new VolumeProblem(`subPath "${subPath}" changed while it was being mounted`);
+      }
+      return place;
+    } finally {
+      await held.close();
+    }
+  }
+
+  checkHostPath(path: string, type: HostPathType): Promise<void> {
+    return checkMachinePath(path, type);
+  }
+
+  async readTail(path: string, maxBytes: number): Promise<Uint8Array> {
+    const flags = constants.O_RDONLY | constants.O_NOFOLLOW;
+    const file = await open(this.absolute(path), flags).catch(whenMissing(undefined));
+    if (!file) return new Uint8Array(0);
+    try {
+      const { size } = await file.stat();
+      const length = Math.min(size, maxBytes);
+      const { buffer, bytesRead } = await file.read(Buffer.alloc(length), 0, length, size - length);
+      return buffer.subarray(0, bytesRead);
+    } finally {
+      await file.close();
+    }
+  }
+
+  async readMachine(path: string): Promise<Uint8Array | undefined> {
+    return readFile(path).catch(whenMissing(undefined));
+  }
+
+  /** As du counts: blocks, each file once, files that vanish meanwhile left out. */
+  async usageBytes(path: string): Promise<number> {
+    const target = this.absolute(path);
+    const { stdout, stderr, exitCode } = await runProgram('du', ['-sx', '--block-size=1', '--', target]);
+    const bytes = Number.parseInt(stdout, 10);
+    if (Number.isSafeInteger(bytes)) return bytes;
+    if (!(await lstat(target).catch(whenMissing(undefined)))) return 0;
+    // One that was cut off says nothing, and nothing is not 0.
+    throw new Error(`du failed: ${stderr.trim() || `exit code ${exitCode}`}`);
+  }
+
+  async list(path: string): Promise<string[]> {
+    return (await readdir(this.absolute(path)).catch(whenMissing([]))).sort();
+  }
+
+  /** A container would find an empty directory instead. */
+  private mustBeSeen(): void {
+    if (this.isSeen) return;
+    throw new VolumeProblem(
+      `the container runtime cannot see mounts under ${this.root}: start it ` +
+        'in a mount namespace to which they propagate',
+    );
+  }
+
+  async remove(path: string): Promise<void> {
+    const target = this.absolute(path);
+    await unmountAll(target);
+    await rm(target, { recursive: true, force: true });
+  }
+}
+
+function whenMissing<T>(value: T): (error: NodeJS.ErrnoException) => T {
+  return (error) => {
+    if (error.code === 'ENOENT' || error.code === 'ENOTDIR') return value;
+    throw error;
+  };
+}
