@@ -24,9 +24,10 @@ export type { UserScope } from './actors/kernel/registry/user-scope.ts';
 export type { RecordUpgrade } from './actors/kernel/store/record.ts';
 export type { Retention } from './actors/kernel/store/retention.ts';
 export { type Agent, type AgentOptions, startAgent } from './actors/node/agent/agent.ts';
-export { Cluster, type ClusterOptions, type NatsTarget, startCluster } from './lab/cluster.ts';
-export { type SimulatedNodeOptions, startSimulatedNode } from './lab/sim/node.ts';
+export { startNatsServer } from './daemon/nats-server/index.ts';
+export { Cluster, type ClusterOptions, type NatsTarget, startCluster } from './library/cluster.ts';
 export { type ConnectOptions, connect, type HostKindsOptions, hostKinds } from './library/connect.ts';
+export { type SimulatedNodeOptions, startSimulatedNode } from './library/simulated-node.ts';
 export type { ActorRef, TypedKind } from './messaging/client/handle.ts';
 export {
   Client,
@@ -38,7 +39,6 @@ export type * from './messaging/client/types.ts';
 export { memoryNetwork, seededRandom } from './messaging/memory/index.ts';
 export { connectNats } from './messaging/nats/index.ts';
 export type { Bus, Clock, Random, Store, Trace, World } from './messaging/ports.ts';
-export { startNatsServer } from './messaging/server/index.ts';
 export { silentTrace, systemClock, systemRandom } from './messaging/system/index.ts';
 export { ERRORS, type ErrorCode, type Status, TroupeError } from './schemas/errors.ts';
 export type { KubeObject, ObjectMeta } from './schemas/object.ts';

@@ -5,7 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { machineFacts } from '../actors/node/agent/real-machine.ts';
-import { programPath } from '../cli/up/roles.ts';
+import { programPath } from '../daemon/roles.ts';
 import { type Figure, quantile } from './figures.ts';
 
 const MAIN = programPath();

@@ -4,7 +4,7 @@
 import { performance } from 'node:perf_hooks';
 import { BRAKE } from '../actors/cluster/zones.ts';
 import { startHost } from '../actors/host.ts';
-import { type SimulatedNode, startSimulatedNode } from '../lab/sim/node.ts';
+import { type SimulatedNode, startSimulatedNode } from '../library/simulated-node.ts';
 import { clientOf } from '../messaging/client/index.ts';
 import { subjectsOf } from '../messaging/subjects.ts';
 import { type Figure, quantile } from './figures.ts';

@@ -5,7 +5,7 @@ import { runInNewContext } from 'node:vm';
 import { startHost } from '../actors/host.ts';
 import { KERNEL_LIMITS } from '../actors/kernel/limits.ts';
 import { startRealNode } from '../actors/node/agent/real.ts';
-import { startSimulatedNode } from '../lab/sim/node.ts';
+import { startSimulatedNode } from '../library/simulated-node.ts';
 import { CLUSTER, connectTo, type Target } from './worlds.ts';
 
 const [part = '', word = ''] = process.argv.slice(2);

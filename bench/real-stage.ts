@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { realNodePaths, removeRealNode } from '../actors/node/agent/real-removal.ts';
 import { connectCri } from '../actors/node/drivers/runtime/cri.ts';
 import type { Runtime } from '../actors/node/drivers/runtime/port.ts';
-import { namesOf } from '../cli/up/place.ts';
+import { namesOf } from '../daemon/place.ts';
 import { pushImage } from '../lab/registry/image.ts';
 import { buildBusybox, buildPause } from '../lab/registry/images.ts';
 import { startRegistry } from '../lab/registry/registry.ts';

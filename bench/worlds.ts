@@ -3,9 +3,9 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { type NatsServer, startNatsServer } from '../daemon/nats-server/index.ts';
 import { connectNats, type NatsOptions } from '../messaging/nats/index.ts';
 import type { World } from '../messaging/ports.ts';
-import { type NatsServer, startNatsServer } from '../messaging/server/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
 
 export const CLUSTER = 'bench';

@@ -1,9 +1,10 @@
 // What every command is given: the streams, the options all commands share, and the way to the cluster. A
 // session opens at most one connection and closes it.
+
+import { type Context, chooseContext, DEFAULT_CLUSTER } from '../daemon/context.ts';
 import { type Client, DEFAULT_NAMESPACE } from '../messaging/client/index.ts';
 import type { Bus, Clock } from '../messaging/ports.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { type Context, chooseContext, DEFAULT_CLUSTER } from './context.ts';
 import { UsageError } from './errors.ts';
 import type { Io } from './io.ts';
 import { parseDuration } from './print/time.ts';

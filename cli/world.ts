@@ -2,6 +2,7 @@
 // only file of the commands that touches the process.
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import type { Context } from '../daemon/context.ts';
 import type { Output } from '../daemon/reporting.ts';
 import { clientOf } from '../messaging/client/index.ts';
 import { connectNats } from '../messaging/nats/index.ts';
@@ -9,7 +10,6 @@ import type { Clock } from '../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { MAX_MANIFEST_BYTES } from '../schemas/manifest.ts';
-import type { Context } from './context.ts';
 import { UsageError, withoutSecrets } from './errors.ts';
 import type { Io, SourceText } from './io.ts';
 import type { CliWorld, Connection, ConnectOptions } from './session.ts';

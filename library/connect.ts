@@ -1,7 +1,7 @@
 // Connects a program to a running cluster: as a client, or as a service that hosts its own kinds.
 import { startKindHosts } from '../actors/cluster/custom/kind-hosts.ts';
 import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
-import { chooseContext } from '../cli/context.ts';
+import { chooseContext } from '../daemon/context.ts';
 import { Client } from '../messaging/client/index.ts';
 import { connectNats } from '../messaging/nats/index.ts';
 import type { Trace, World } from '../messaging/ports.ts';

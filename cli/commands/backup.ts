@@ -1,15 +1,15 @@
 // `troupe backup FILE`: saves one consistent snapshot of a running cluster.
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
+import { chooseContext } from '../../daemon/context.ts';
+import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
+import { placeOf } from '../../daemon/place.ts';
 import { writeBackup } from '../../daemon/store/backup-file.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
 import { takeSnapshot } from '../../daemon/store/snapshot.ts';
-import { readKeyFile, storeKey } from '../../messaging/server/encryption.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
-import { chooseContext } from '../context.ts';
 import { UsageError } from '../errors.ts';
-import { placeOf } from '../up/place.ts';
 
 interface BackupFlags {
   readonly directory?: string;

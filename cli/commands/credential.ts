@@ -4,15 +4,15 @@ import { memberOf } from '../../actors/cluster/joining/member.ts';
 import { revokedIn } from '../../actors/cluster/joining/revocation.ts';
 import type { RevokedAt } from '../../actors/cluster/joining/trust-desk.ts';
 import { listKept } from '../../actors/kernel/store/kept.ts';
+import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { askSigner } from '../../daemon/join/signer.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { humanDuration } from '../../schemas/columns/age.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { CommandDefinition } from '../command.ts';
-import { DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
 import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
-import { askSigner } from '../join/signer.ts';
 import { outputOf } from '../print/output.ts';
 import type { Session } from '../session.ts';
 

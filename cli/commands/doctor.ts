@@ -1,9 +1,9 @@
 // `troupe doctor`: what is missing or unsafe on this machine and its NATS, one line each, with the cure.
 import type { Command } from 'commander';
+import { realProbe } from '../../daemon/checks/probe.ts';
+import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
 import type { CommandDefinition } from '../command.ts';
-import { DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
 import { checkLines, examine, isFit } from '../doctor/doctor.ts';
-import { realProbe } from '../doctor/probe.ts';
 import { outputOf } from '../print/output.ts';
 
 interface DoctorFlags {

@@ -1,15 +1,15 @@
 // `troupe down`: stops a cluster on this machine and erases its data, except persistent volumes unless asked.
 import type { Command } from 'commander';
 import { persistentVolumes, realNodePaths } from '../../actors/node/agent/real-removal.ts';
+import { DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../../daemon/context.ts';
+import { type Place, type Plan, placeOf, readPlan } from '../../daemon/place.ts';
+import { roleProcesses } from '../../daemon/roles.ts';
 import { stateFiles } from '../../daemon/state-files.ts';
+import { takeDown } from '../../daemon/take-down.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import type { CommandDefinition } from '../command.ts';
-import { DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../context.ts';
 import type { Io } from '../io.ts';
-import { type Place, type Plan, placeOf, readPlan } from '../up/place.ts';
 import { Progress } from '../up/progress.ts';
-import { roleProcesses } from '../up/roles.ts';
-import { takeDown } from '../up/take-down.ts';
 
 interface DownFlags {
   readonly keepData?: boolean;

@@ -2,21 +2,21 @@
 // machine.
 
 import type { Command } from 'commander';
+import { contextPath, DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { runHost } from '../../daemon/host-process.ts';
+import { placeOf, readPlan } from '../../daemon/place.ts';
+import { machineName } from '../../daemon/start.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
-import { contextPath, DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
 import { apiListenOf, declareApi } from '../gateway/flag.ts';
 import { declareJoin, type JoinFlags, joinFrom } from '../join/command.ts';
 import { joinFirst } from '../join/foreground.ts';
 import { clusterLimitsOf, declareClusterLimits } from '../up/cluster-limit-flags.ts';
-import { runHost } from '../up/host-process.ts';
 import { declareLiveness, livenessOf } from '../up/liveness-flags.ts';
-import { placeOf, readPlan } from '../up/place.ts';
 import { declareRemembered } from '../up/remembered-flags.ts';
 import { declareReplicas, replicasOf } from '../up/replicas.ts';
 import { declareRetention, retentionOf } from '../up/retention-flags.ts';
 import { declareServices, loadBalancerPoolOf, servicesOf } from '../up/service-flags.ts';
-import { machineName } from '../up/start.ts';
 
 interface HostFlags extends JoinFlags {
   readonly name?: string;

@@ -2,10 +2,10 @@
 import { readFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
+import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { placeOf } from '../../daemon/place.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
-import { DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
-import { placeOf } from '../up/place.ts';
 
 interface KubeconfigFlags {
   readonly path?: boolean;

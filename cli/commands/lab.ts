@@ -1,6 +1,7 @@
 // `troupe lab`: machines on this one, with a cluster on them, to be cut off, killed, paused and slowed
 // down. Nothing of it is kept in a process: each command finds the lab by its directory and its names.
 import { spawn } from 'node:child_process';
+import { stateDirectory } from '../../daemon/context.ts';
 import { cutsOf } from '../../lab/machines/cuts.ts';
 import { foundLab } from '../../lab/machines/founding.ts';
 import {
@@ -27,7 +28,6 @@ import { removeLab } from '../../lab/machines/removal.ts';
 import { needsWhole } from '../../lab/machines/whole.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
-import { stateDirectory } from '../context.ts';
 import { UsageError } from '../errors.ts';
 import {
   imagesOf,

@@ -4,12 +4,12 @@ import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { foundServers, hostPort, renewServers } from '../../messaging/server/index.ts';
+import { DEFAULT_CLUSTER } from '../../daemon/context.ts';
+import { keysIn, labelKeys } from '../../daemon/keys.ts';
+import { foundServers, hostPort, renewServers } from '../../daemon/nats-server/index.ts';
 import type { CommandDefinition } from '../command.ts';
-import { DEFAULT_CLUSTER } from '../context.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
-import { keysIn, labelKeys } from '../up/keys.ts';
 import { commandName } from '../up/say.ts';
 
 interface NatsFlags {

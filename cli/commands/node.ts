@@ -2,9 +2,11 @@
 // ends, unless it is told to drain.
 import { hostname } from 'node:os';
 import type { Command } from 'commander';
+import { contextPath, DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../../daemon/context.ts';
+import { runNode } from '../../daemon/node-process.ts';
+import { machineName } from '../../daemon/start.ts';
 import { jsonTrace } from '../../messaging/system/index.ts';
 import type { CommandDefinition } from '../command.ts';
-import { contextPath, DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../context.ts';
 import { declareJoin, type JoinFlags, joinFrom } from '../join/command.ts';
 import { joinFirst } from '../join/foreground.ts';
 import {
@@ -16,10 +18,8 @@ import {
   nodeLimitsOf,
   reservedFrom,
 } from '../up/node-flags.ts';
-import { runNode } from '../up/node-process.ts';
 import { declareProxy, proxyOf } from '../up/proxy-flags.ts';
 import { declareRemembered } from '../up/remembered-flags.ts';
-import { machineName } from '../up/start.ts';
 
 interface NodeFlags extends NodeLimitFlags, JoinFlags {
   readonly name?: string;

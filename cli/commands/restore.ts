@@ -1,20 +1,20 @@
 // `troupe restore FILE`: replaces all objects of a stopped cluster with those of a backup.
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
+import { chooseContext, DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { readKeyFile, storeKey } from '../../daemon/nats-server/encryption.ts';
+import { type NatsServer, serverPaths } from '../../daemon/nats-server/index.ts';
+import { makePlace, type Place, placeOf, readPlan } from '../../daemon/place.ts';
+import { roleProcesses } from '../../daemon/roles.ts';
 import { checkNamesAreFree } from '../../daemon/state-files.ts';
 import { readBackup } from '../../daemon/store/backup-file.ts';
 import { withConnection } from '../../daemon/store/maintenance.ts';
 import { prepareStore, restoreStore } from '../../daemon/store/private-store.ts';
 import { loadSnapshot } from '../../daemon/store/snapshot.ts';
-import { readKeyFile, storeKey } from '../../messaging/server/encryption.ts';
-import { type NatsServer, serverPaths } from '../../messaging/server/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
-import { chooseContext, DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
-import { makePlace, type Place, placeOf, readPlan } from '../up/place.ts';
-import { roleProcesses } from '../up/roles.ts';
 
 interface RestoreFlags {
   readonly directory?: string;

@@ -1,10 +1,10 @@
 // `troupe stop`: terminates the cluster's processes and containers on this machine and keeps its data.
 import type { Command } from 'commander';
+import { DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../../daemon/context.ts';
+import { placeOf, readPlan } from '../../daemon/place.ts';
+import { stopCluster } from '../../daemon/take-down.ts';
 import type { CommandDefinition } from '../command.ts';
-import { DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../context.ts';
-import { placeOf, readPlan } from '../up/place.ts';
 import { Progress } from '../up/progress.ts';
-import { stopCluster } from '../up/take-down.ts';
 
 export const command: CommandDefinition<{ readonly directory?: string }> = {
   declare: (on: Command) => on.option('--directory <path>', DIRECTORY_HELP),

@@ -2,11 +2,8 @@
 // absolute paths of Node.js and of this package, which differ between installations.
 import type { Command } from 'commander';
 import { systemPath } from '../../actors/node/drivers/runtime/processes.ts';
-import type { Clock } from '../../messaging/ports.ts';
-import { TroupeError } from '../../schemas/errors.ts';
-import type { CommandDefinition } from '../command.ts';
-import { DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
-import { type Place, type Plan, placeOf, readPlan } from '../up/place.ts';
+import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { type Place, type Plan, placeOf, readPlan } from '../../daemon/place.ts';
 import {
   endProcesses,
   programPath,
@@ -14,7 +11,10 @@ import {
   roleProcesses,
   SUPERVISE,
   serverProcesses,
-} from '../up/roles.ts';
+} from '../../daemon/roles.ts';
+import type { Clock } from '../../messaging/ports.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { CommandDefinition } from '../command.ts';
 
 const STOP_MS = 10_000;
 

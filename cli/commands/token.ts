@@ -2,18 +2,18 @@
 // once.
 import type { Command } from 'commander';
 import type { JoinRole, Token } from '../../actors/cluster/joining/token.ts';
+import type { ConnectedWorld } from '../../daemon/connect.ts';
+import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { createToken, deleteToken, listTokens } from '../../daemon/join/tokens.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { humanDuration } from '../../schemas/columns/age.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { CommandDefinition } from '../command.ts';
-import { DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
 import { UsageError } from '../errors.ts';
 import { asAdministrator } from '../join/administrator.ts';
-import { createToken, deleteToken, listTokens } from '../join/tokens.ts';
 import { outputOf } from '../print/output.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
-import type { ConnectedWorld } from '../up/connect.ts';
 
 interface TokenFlags {
   readonly directory?: string;

@@ -2,6 +2,8 @@
 // pod runs with its own address, fetches its page, prints the table and what was said. It starts nothing and
 // takes nothing down.
 
+import { connectFrom } from '../../daemon/connect.ts';
+import type { Up } from '../../daemon/start.ts';
 import { type Client, clientOf, type Fact, kindNamed } from '../../messaging/client/index.ts';
 import type { Bus, Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
@@ -9,9 +11,7 @@ import { columnsOf } from '../../schemas/columns/columns.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { Table } from '../print/table.ts';
-import { connectFrom } from '../up/connect.ts';
 import type { Progress } from '../up/progress.ts';
-import type { Up } from '../up/start.ts';
 import { Conversation, conversationLines } from './conversation.ts';
 import { fetchPage, titleOf } from './page.ts';
 

@@ -3,14 +3,14 @@
 // the demo with --keep.
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { untilAborted } from '../../daemon/host-process.ts';
+import { spawnRole } from '../../daemon/parts.ts';
+import { placeOf } from '../../daemon/place.ts';
+import { isAlive } from '../../daemon/roles.ts';
 import { serveDebianImages } from '../../lab/registry/mirror.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { untilAborted } from '../up/host-process.ts';
-import { spawnRole } from '../up/parts.ts';
-import { placeOf } from '../up/place.ts';
 import type { Progress } from '../up/progress.ts';
-import { isAlive } from '../up/roles.ts';
 
 /** Building the image of nginx downloads some megabytes once. */
 const SERVED_WITHIN_MS = 300_000;

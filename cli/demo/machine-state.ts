@@ -1,6 +1,6 @@
 // What the demo must leave as it found it: mounts, links, rules, routes, control groups, the kernel's switch
 // for forwarding, processes of ours. Taken before and after, and compared. Reads only.
-import type { Probe } from '../doctor/check.ts';
+import type { Probe } from '../../daemon/checks/check.ts';
 
 /** Names of things, by what they are. */
 export type MachineState = Readonly<Record<string, readonly string[]>>;

@@ -1,6 +1,7 @@
 // The demo for machines that cannot run containers: the same manifest on an in-process cluster with a simulated node.
-import { startCluster } from '../../lab/cluster.ts';
-import type { Probe } from '../doctor/check.ts';
+
+import type { Probe } from '../../daemon/checks/check.ts';
+import { startCluster } from '../../library/cluster.ts';
 import { machineChecks } from '../doctor/machine-checks.ts';
 import { type PlayOptions, play } from './act.ts';
 

@@ -1,13 +1,13 @@
 // All checks together, and how they are shown.
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
+import type { Check, Probe } from '../../daemon/checks/check.ts';
+import { nodeChecks } from '../../daemon/checks/preflight.ts';
+import { placeOf, readPlan } from '../../daemon/place.ts';
 import { alignTabs } from '../print/tabs.ts';
-import { placeOf, readPlan } from '../up/place.ts';
-import type { Check, Probe } from './check.ts';
 import { leftoverChecks } from './leftovers.ts';
 import { machineChecks } from './machine-checks.ts';
 import { type NatsInput, natsChecks } from './nats-checks.ts';
-import { nodeChecks } from './preflight.ts';
 import { socketCheck } from './socket-check.ts';
 
 const WORDS = { ok: 'ok', warning: 'WARNING', missing: 'MISSING' } as const;

@@ -1,7 +1,8 @@
 // Looks for labs on this machine by the names of their switches. One in which nothing runs was left behind,
 // since its registry runs for as long as the lab is up.
+
+import { type Check, ok, type Probe, warning } from '../../daemon/checks/check.ts';
 import { labOfSwitch, namespaceOf, SWITCH } from '../../lab/machines/plan.ts';
-import { type Check, ok, type Probe, warning } from './check.ts';
 
 export async function labChecks(probe: Probe): Promise<Check[]> {
   const { stdout } = await probe.run('ip', ['netns', 'list']);

@@ -4,10 +4,10 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { bridgeName } from '../../actors/node/drivers/network/cni.ts';
+import { type Check, ok, type Probe, warning } from '../../daemon/checks/check.ts';
+import { type Plan, placeOf, readPlan } from '../../daemon/place.ts';
+import { supervisorOf } from '../../daemon/start.ts';
 import { placesOf } from '../../lab/machines/plan.ts';
-import { type Plan, placeOf, readPlan } from '../up/place.ts';
-import { supervisorOf } from '../up/start.ts';
-import { type Check, ok, type Probe, warning } from './check.ts';
 import { labChecks } from './lab-checks.ts';
 
 const OURS = /^troupe[0-9a-f]{9}$/;

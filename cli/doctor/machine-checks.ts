@@ -1,7 +1,7 @@
 // Checks of the machine itself: Node, rights, packages, the kernel, control groups, disk.
 import { readFileSync } from 'node:fs';
+import { type Check, missing, ok, type Probe, warning } from '../../daemon/checks/check.ts';
 import { ownFile } from '../../messaging/system/index.ts';
-import { type Check, missing, ok, type Probe, warning } from './check.ts';
 
 const OLDEST_NODE = [20, 11] as const;
 /** Numbers of the capabilities containers cannot be made without. */

@@ -1,19 +1,19 @@
 // Checks of NATS: the program on this machine, and the server the context file names: reachable, and what it
 // promises.
 
+import { type Check, missing, ok, type Probe, warning } from '../../daemon/checks/check.ts';
+import { durabilityCure } from '../../daemon/checks/durability-cure.ts';
+import { connectFrom } from '../../daemon/connect.ts';
+import { contextPath, loadContext } from '../../daemon/context.ts';
+import { findServer, versionOf } from '../../daemon/nats-server/index.ts';
+import { placeOf, readPlan } from '../../daemon/place.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import { durabilityLine, featuresOf, serverLine } from '../../messaging/nats/index.ts';
 import type { Clock, Durability, World } from '../../messaging/ports.ts';
-import { findServer, versionOf } from '../../messaging/server/index.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
-import { contextPath, loadContext } from '../context.ts';
 import { withoutSecrets } from '../errors.ts';
-import { connectFrom } from '../up/connect.ts';
-import { placeOf, readPlan } from '../up/place.ts';
-import { type Check, missing, ok, type Probe, warning } from './check.ts';
-import { durabilityCure } from './durability-cure.ts';
 import { retentionChecks } from './retention-checks.ts';
 
 const CONNECT_MS = 2_000;

@@ -8,8 +8,8 @@ import {
   type Retention,
   retentionIn,
 } from '../../actors/kernel/store/retention.ts';
+import { type Check, ok, warning } from '../../daemon/checks/check.ts';
 import type { Bucket } from '../../messaging/ports.ts';
-import { type Check, ok, warning } from './check.ts';
 
 export async function retentionChecks(bucket: Bucket, cluster: string): Promise<Check[]> {
   const retention = retentionIn((await readKept(bucket, clusterId(cluster)))?.record);

@@ -1,8 +1,8 @@
 // Whether this process can listen: on a port of loopback, and on a socket in the cluster's directory by its
 // length.
 import { createServer } from 'node:net';
-import { placeOf } from '../up/place.ts';
-import { type Check, missing, ok } from './check.ts';
+import { type Check, missing, ok } from '../../daemon/checks/check.ts';
+import { placeOf } from '../../daemon/place.ts';
 
 /** With the byte that ends it. */
 const LONGEST_SOCKET = 108;

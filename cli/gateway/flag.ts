@@ -1,7 +1,7 @@
 // `--api-listen`: where the Kubernetes API is served to more than this machine.
 import type { Command } from 'commander';
-import { listenOf } from '../up/listen.ts';
-import type { Plan } from '../up/place.ts';
+import { listenOf } from '../../daemon/listen.ts';
+import type { Plan } from '../../daemon/place.ts';
 
 export interface ApiFlags {
   readonly apiListen?: string;

@@ -1,8 +1,9 @@
 // A command's way to the cluster as its administrator: by the context file, with bus and store.
+
+import { type ConnectedWorld, connectFrom } from '../../daemon/connect.ts';
+import { placeOf } from '../../daemon/place.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import type { Session } from '../session.ts';
-import { type ConnectedWorld, connectFrom } from '../up/connect.ts';
-import { placeOf } from '../up/place.ts';
 
 const WITHIN_MS = 5_000;
 

@@ -1,17 +1,17 @@
 // `troupe node join` and `troupe host join`: what they take, and what they say.
 import type { Command } from 'commander';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
+import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { startJoined } from '../../daemon/join/start.ts';
+import { placeOf, readPlan, type Settings } from '../../daemon/place.ts';
+import { machineName } from '../../daemon/start.ts';
 import { several } from '../command.ts';
-import { DEFAULT_CLUSTER, stateDirectory } from '../context.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';
-import { placeOf, readPlan, type Settings } from '../up/place.ts';
 import { inheritedLine, mergeFlags } from '../up/remembered-flags.ts';
 import { checkRuntime, type SettingFlags, settingsOf } from '../up/settings.ts';
-import { machineName } from '../up/start.ts';
 import { givenToken, isGiven, type TokenFlags } from './given-token.ts';
-import { startJoined } from './start.ts';
 
 export interface JoinFlags extends TokenFlags, SettingFlags {
   readonly name?: string;

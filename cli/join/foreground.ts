@@ -3,12 +3,12 @@
 // order.
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { backOff } from '../../actors/kernel/limits.ts';
+import { hasJoined, joinCluster } from '../../daemon/join/join.ts';
+import { makePlace } from '../../daemon/place.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
-import { makePlace } from '../up/place.ts';
 import { givenToken, isGiven, type TokenFlags } from './given-token.ts';
-import { hasJoined, joinCluster } from './join.ts';
 
 const FIRST_RETRY_MS = 100;
 const MOST_RETRY_MS = 2_000;

@@ -1,9 +1,10 @@
 // Where a token comes from: a flag, a file, standard input or the environment. Command lines can be read by everybody
 // on the machine, so the flag is the worst of these.
+
+import { type JoinToken, readTokenText } from '../../daemon/join/token-text.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { UsageError } from '../errors.ts';
 import type { Io } from '../io.ts';
-import { type JoinToken, readTokenText } from './token-text.ts';
 
 export interface TokenFlags {
   readonly token?: string;

@@ -1,5 +1,7 @@
 // The words and options of `troupe lab`, checked against the lab they are meant for. Reads only.
 import { resolve } from 'node:path';
+import { stateDirectory } from '../../daemon/context.ts';
+import { findServer } from '../../daemon/nats-server/index.ts';
 import { LAB_IMAGES, type LabImage } from '../../lab/machines/images.ts';
 import { readLab } from '../../lab/machines/lab.ts';
 import {
@@ -15,10 +17,8 @@ import {
 import { PROCESSES, type ProcessName, processNames } from '../../lab/machines/processes.ts';
 import type { Slowness } from '../../lab/machines/relay.ts';
 import { takeDown } from '../../lab/machines/whole.ts';
-import { findServer } from '../../messaging/server/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { bytesOf, cpuMillis, parseQuantity } from '../../schemas/quantity.ts';
-import { stateDirectory } from '../context.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
 import type { Session } from '../session.ts';

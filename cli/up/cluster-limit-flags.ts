@@ -1,8 +1,8 @@
 // The flags that limit the size of workloads and the number of pods.
 import type { Command } from 'commander';
 import { KERNEL_LIMITS } from '../../actors/kernel/limits.ts';
+import type { Plan } from '../../daemon/place.ts';
 import { UsageError } from '../errors.ts';
-import type { Plan } from './place.ts';
 
 export interface ClusterLimitFlags {
   readonly maxReplicas?: string;

@@ -1,5 +1,5 @@
 // Recovers the flags from a plan that was written before plans stored them. New flags need no entry here.
-import type { Plan } from './place.ts';
+import type { Plan } from '../../daemon/place.ts';
 
 export function legacyFlags(plan: Plan): NonNullable<Plan['flags']> {
   const { limits, liveness, services, imageThresholds, proxy } = plan;

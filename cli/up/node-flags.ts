@@ -9,10 +9,10 @@ import {
 import { type Threshold, thresholdsOf } from '../../actors/node/agent/pressure/thresholds.ts';
 import { nodeIpProblem } from '../../actors/node/agent/real-machine.ts';
 import { bothReserved, type Reserved, reservedOf } from '../../actors/node/agent/reserved.ts';
+import type { NodeLimits } from '../../daemon/place.ts';
 import { parseQuantity } from '../../schemas/quantity.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
-import type { NodeLimits } from './place.ts';
 
 export interface NodeLimitFlags {
   readonly nodeIp?: string;

@@ -1,10 +1,10 @@
 // `up` and `join` store their flags in the plan, as typed, and use them as defaults at the next start. Every
 // declared flag is remembered unless it is in ONE_SHOT. A remembered flag must have no commander default.
 import { type Command, Option } from 'commander';
+import type { Plan } from '../../daemon/place.ts';
 import { several } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { legacyFlags } from './legacy-flags.ts';
-import type { Plan } from './place.ts';
 
 export type SavedFlags = NonNullable<Plan['flags']>;
 

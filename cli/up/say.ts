@@ -1,8 +1,8 @@
 // What `up` tells when it is done: what runs, what the store does not promise, and what to do next.
 import { basename, relative } from 'node:path';
+import type { Place } from '../../daemon/place.ts';
+import type { Up } from '../../daemon/start.ts';
 import type { Node } from '../../schemas/node.ts';
-import type { Place } from './place.ts';
-import type { Up } from './start.ts';
 
 /** How the user calls this program, for lines to copy. */
 export function commandName(argv: readonly string[], workingDirectory: string): string {

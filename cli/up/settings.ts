@@ -1,5 +1,6 @@
 // Parses the flags that `up`, `host join` and `node join` share into the settings of a plan.
 import { checkProxy } from '../../actors/node/drivers/network/packet-rules.ts';
+import type { Settings } from '../../daemon/place.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type ApiFlags, apiListenOf } from '../gateway/flag.ts';
 import { type ClusterLimitFlags, clusterLimitsOf } from './cluster-limit-flags.ts';
@@ -13,7 +14,6 @@ import {
   nodeLimitsOf,
   reservedFrom,
 } from './node-flags.ts';
-import type { Settings } from './place.ts';
 import { type ProxyFlags, proxyOf } from './proxy-flags.ts';
 import type { ForgetFlags } from './remembered-flags.ts';
 import { replicasOf } from './replicas.ts';

@@ -4,9 +4,9 @@ import { createCipheriv, createDecipheriv, createHash, randomBytes } from 'node:
 import { open, readFile, stat } from 'node:fs/promises';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { checkKey } from '../../messaging/checks.ts';
-import { writeDurably } from '../../messaging/server/durable-file.ts';
-import type { EncryptionKey } from '../../messaging/server/encryption.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { writeDurably } from '../nats-server/durable-file.ts';
+import type { EncryptionKey } from '../nats-server/encryption.ts';
 import { clusterKey } from './object-stream.ts';
 import type { Snapshot, StoredRecord } from './snapshot.ts';
 

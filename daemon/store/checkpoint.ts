@@ -2,7 +2,7 @@
 // files, because nats-server drops what it cannot read and then reports a healthy stream.
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { writeDurably } from '../../messaging/server/durable-file.ts';
+import { writeDurably } from '../nats-server/durable-file.ts';
 import { clusterKey } from './object-stream.ts';
 import type { Snapshot } from './snapshot.ts';
 

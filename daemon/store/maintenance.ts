@@ -5,9 +5,9 @@ import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { connectNats } from '../../messaging/nats/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
-import { syncPath } from '../../messaging/server/durable-file.ts';
-import { type NatsServer, serverPaths, startNatsServer } from '../../messaging/server/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
+import { syncPath } from '../nats-server/durable-file.ts';
+import { type NatsServer, serverPaths, startNatsServer } from '../nats-server/index.ts';
 import { type StoreAccess, streamName } from './object-stream.ts';
 
 const WRITE_TIMEOUT_MS = 30_000;

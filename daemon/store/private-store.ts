@@ -4,15 +4,10 @@
 import { existsSync } from 'node:fs';
 import { mkdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
-import { syncPath } from '../../messaging/server/durable-file.ts';
-import {
-  type EncryptionKey,
-  readKeyFile,
-  recordStoreKey,
-  storeKey,
-} from '../../messaging/server/encryption.ts';
-import { isServing } from '../../messaging/server/nats-server.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { syncPath } from '../nats-server/durable-file.ts';
+import { type EncryptionKey, readKeyFile, recordStoreKey, storeKey } from '../nats-server/encryption.ts';
+import { isServing } from '../nats-server/nats-server.ts';
 import { readBackup, writeBackup } from './backup-file.ts';
 import {
   type Checkpoint,

@@ -1,6 +1,6 @@
 // Keeps the checkpoint current while a private nats-server runs, by watching the objects bucket.
 import type { Bucket } from '../../messaging/ports.ts';
-import type { NatsServer } from '../../messaging/server/index.ts';
+import type { NatsServer } from '../nats-server/index.ts';
 import { checkpointOf, readCheckpoint, writeCheckpoint } from './checkpoint.ts';
 import { type PrivateStore, withConnection } from './maintenance.ts';
 import { clusterKey, existingBucket, type StoreAccess } from './object-stream.ts';

@@ -3,7 +3,7 @@
 // large as before.
 import { mkdirSync, statfsSync } from 'node:fs';
 import { isMounted, mount } from '../../actors/node/drivers/runtime/mounts.ts';
-import { placeOf } from '../../cli/up/place.ts';
+import { placeOf } from '../../daemon/place.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { must } from './tools.ts';
 

@@ -2,7 +2,7 @@
 // the addresses that were found free.
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { ipv4Routes, machineFacts, routedCidrs } from '../../actors/node/agent/real-machine.ts';
-import { makePlace } from '../../cli/up/place.ts';
+import { makePlace } from '../../daemon/place.ts';
 import { refuseTakenNames } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';

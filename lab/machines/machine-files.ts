@@ -2,8 +2,8 @@
 // Written before each start; what programs keep there themselves is left alone.
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { makePlace, namesOf, writePlan } from '../../cli/up/place.ts';
-import { programPath } from '../../cli/up/roles.ts';
+import { makePlace, namesOf, writePlan } from '../../daemon/place.ts';
+import { programPath } from '../../daemon/roles.ts';
 import { installClock } from './clock.ts';
 import { registryUnit } from './images.ts';
 import {

@@ -2,16 +2,16 @@
 // the server has ended, so that the machine's init starts both again.
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { placeOf } from '../../cli/up/place.ts';
-import { isAlive } from '../../cli/up/roles.ts';
-import type { Clock } from '../../messaging/ports.ts';
 import {
   hasRoom,
   newCredentials,
   type Password,
   startNatsServer,
   writePrivate,
-} from '../../messaging/server/index.ts';
+} from '../../daemon/nats-server/index.ts';
+import { placeOf } from '../../daemon/place.ts';
+import { isAlive } from '../../daemon/roles.ts';
+import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type LabPlan, type MachinePlan, NATS_PORT, placesOf, ROUTE_PORT } from './plan.ts';
 

@@ -3,8 +3,8 @@
 // killed. Found in the process table, among those below the machine's init.
 import { basename, join } from 'node:path';
 import { commandLine, signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
-import { placeOf } from '../../cli/up/place.ts';
-import { roleOf } from '../../cli/up/roles.ts';
+import { placeOf } from '../../daemon/place.ts';
+import { roleOf } from '../../daemon/roles.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { MachinePlan, Part } from './plan.ts';

@@ -3,12 +3,12 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
-import { connectFrom } from '../../cli/up/connect.ts';
-import { isReady } from '../../cli/up/ready.ts';
+import { connectFrom } from '../../daemon/connect.ts';
+import { greeting } from '../../daemon/nats-server/index.ts';
+import { isReady } from '../../daemon/ready.ts';
 import type { Step } from '../../daemon/reporting.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import type { Clock } from '../../messaging/ports.ts';
-import { greeting } from '../../messaging/server/index.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';

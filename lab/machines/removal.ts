@@ -8,7 +8,7 @@ import { unmountAll } from '../../actors/node/drivers/runtime/mounts.ts';
 import { holdsWithin, signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { freeDevices } from '../../actors/node/drivers/storage/real-images.ts';
-import { namesOf } from '../../cli/up/place.ts';
+import { namesOf } from '../../daemon/place.ts';
 import { namesIn, removeIfEmpty } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';

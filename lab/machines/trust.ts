@@ -3,12 +3,12 @@
 // and node joins by a token of its own.
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Context, saveContext } from '../../cli/context.ts';
-import { createToken } from '../../cli/join/tokens.ts';
-import { connectFrom } from '../../cli/up/connect.ts';
-import { makePlace } from '../../cli/up/place.ts';
+import { connectFrom } from '../../daemon/connect.ts';
+import { type Context, saveContext } from '../../daemon/context.ts';
+import { createToken } from '../../daemon/join/tokens.ts';
+import { issueTrust, prepareTrust, serverPaths, writePrivate } from '../../daemon/nats-server/index.ts';
+import { makePlace } from '../../daemon/place.ts';
 import type { Clock } from '../../messaging/ports.ts';
-import { issueTrust, prepareTrust, serverPaths, writePrivate } from '../../messaging/server/index.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { firstHost, hostNameOf, type LabPlan, type MachinePlan, NATS_PORT, placesOf } from './plan.ts';
 

@@ -6,8 +6,8 @@ import { type AddressInfo, createServer as createTcp, type Server, type Socket }
 import { memoryRequests, type PodScript } from '../../actors/node/drivers/subjects/memory.ts';
 import type { PodRequests } from '../../actors/node/drivers/subjects/port.ts';
 import { realRequests } from '../../actors/node/drivers/subjects/real.ts';
+import { findServer } from '../../daemon/nats-server/index.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
-import { findServer } from '../../messaging/server/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { until } from '../support/real-cluster.ts';
 import { selectSides } from '../support/sides.ts';

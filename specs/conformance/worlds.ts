@@ -3,10 +3,10 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
 import { type MemoryNetwork, memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import type { Bucket, Bus, Store, WatchEvent, WatchOptions } from '../../messaging/ports.ts';
-import { type NatsServer, startNatsServer } from '../../messaging/server/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { newerServer } from '../support/newer-server.ts';
 import { selectSides } from '../support/sides.ts';

@@ -1,7 +1,7 @@
 // A host and a node lag while objects are deleted and their tombstones are compacted. Neither may keep or restore one.
 import { CompactedLog } from '../../actors/kernel/store/compacted-log.ts';
-import { startSimulatedNode } from '../../lab/sim/node.ts';
 import { replaced } from '../../lab/sim/planting.ts';
+import { startSimulatedNode } from '../../library/simulated-node.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { KernelWorld, podNamed } from '../support/kernel-world.ts';
 

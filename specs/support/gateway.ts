@@ -1,16 +1,16 @@
 // A gateway before a cluster in this process, and somebody who asks it over real HTTPS with a certificate.
 import type { IncomingMessage } from 'node:http';
 import { Agent, request as openRequest } from 'node:https';
-import { startGateway } from '../../gateway/index.ts';
-import type { GatewayLimits } from '../../gateway/limits.ts';
-import { type Cluster, type ClusterOptions, startCluster } from '../../lab/cluster.ts';
-import type { Client } from '../../messaging/client/index.ts';
 import {
   type Certified,
   newAuthority,
   newClientCertificate,
   newServerCertificate,
-} from '../../messaging/server/certificate.ts';
+} from '../../daemon/nats-server/certificate.ts';
+import { startGateway } from '../../gateway/index.ts';
+import type { GatewayLimits } from '../../gateway/limits.ts';
+import { type Cluster, type ClusterOptions, startCluster } from '../../library/cluster.ts';
+import type { Client } from '../../messaging/client/index.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 
 const HOUR_MS = 3_600_000;

@@ -3,12 +3,12 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { saveContext } from '../../cli/context.ts';
-import { type SimulatedNode, startSimulatedNode } from '../../lab/sim/node.ts';
+import { saveContext } from '../../daemon/context.ts';
+import { type NatsCluster, type NatsServer, startNatsCluster } from '../../daemon/nats-server/index.ts';
+import { type SimulatedNode, startSimulatedNode } from '../../library/simulated-node.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import type { World } from '../../messaging/ports.ts';
-import { type NatsCluster, type NatsServer, startNatsCluster } from '../../messaging/server/index.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';

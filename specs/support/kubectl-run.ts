@@ -1,7 +1,7 @@
 // Runs the real kubectl against a cluster that `troupe up` started.
 import { spawn } from 'node:child_process';
 import path from 'node:path';
-import { placeOf } from '../../cli/up/place.ts';
+import { placeOf } from '../../daemon/place.ts';
 import { kubectl } from './kubectl.ts';
 import type { CommandResult, RealCluster } from './real-cluster.ts';
 

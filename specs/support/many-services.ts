@@ -1,7 +1,7 @@
 // Many Services with the same pods behind them, in a namespace of their own: made through the API, and looked at where
 // they end, in the packet filter of each node.
 import { tableOf } from '../../actors/node/drivers/network/nftables/frame.ts';
-import { namesOf } from '../../cli/up/place.ts';
+import { namesOf } from '../../daemon/place.ts';
 import { placesOf } from '../../lab/machines/plan.ts';
 import { type EndpointSlice, SERVICE_NAME } from '../../schemas/service/endpoint-slice.ts';
 import type { SpecLab } from './lab.ts';

@@ -2,7 +2,7 @@
 // the machine's own, which may lose acknowledged writes when its neighbours are cut off.
 import { existsSync } from 'node:fs';
 import path from 'node:path';
-import { findServer } from '../../messaging/server/index.ts';
+import { findServer } from '../../daemon/nats-server/index.ts';
 
 const BROUGHT = path.join(__dirname, '../../node_modules/.cache/nats-server');
 

@@ -2,10 +2,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { type NatsServer, readSeeds, startNatsServer } from '../../daemon/nats-server/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import { credsText, newUser, userJwt } from '../../messaging/nats/trust.ts';
 import { type Member, permissionsOf } from '../../messaging/permissions.ts';
-import { type NatsServer, readSeeds, startNatsServer } from '../../messaging/server/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { clock } from '../conformance/worlds.ts';
 

@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { certificatesFor } from '../../cli/gateway/certificates.ts';
-import { derivedAuthority, newServerCertificate } from '../../messaging/server/certificate.ts';
+import { certificatesFor } from '../../daemon/gateway/certificates.ts';
+import { derivedAuthority, newServerCertificate } from '../../daemon/nats-server/certificate.ts';
 
 const NOW = Date.UTC(2026, 0, 3);
 /** Issued by release 3e8b1fe for the secret `secret` and the cluster `dev`. */

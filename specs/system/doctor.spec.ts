@@ -1,6 +1,6 @@
 // `troupe doctor` on this machine: what it says, and that it finds what a run that was killed left behind.
 import { chmod } from 'node:fs/promises';
-import { placeOf } from '../../cli/up/place.ts';
+import { placeOf } from '../../daemon/place.ts';
 import { startRealCluster, troupe } from '../support/real-cluster.ts';
 
 interface Check {

@@ -3,7 +3,7 @@
 import { rm } from 'node:fs/promises';
 import path from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { placeOf } from '../../cli/up/place.ts';
+import { placeOf } from '../../daemon/place.ts';
 import { troupe, until } from '../support/real-cluster.ts';
 
 const DIRECTORY = '/tmp/troupe-full-disk';

@@ -4,16 +4,16 @@ import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promise
 import path from 'node:path';
 import type { TokenSpec } from '../../actors/cluster/joining/token.ts';
 import { machineFacts } from '../../actors/node/agent/real-machine.ts';
-import { loadContext } from '../../cli/context.ts';
 import { errorText } from '../../cli/errors.ts';
-import { joinCluster } from '../../cli/join/join.ts';
-import { readTokenText, tokenText } from '../../cli/join/token-text.ts';
-import { createToken } from '../../cli/join/tokens.ts';
-import { makePlace, placeOf } from '../../cli/up/place.ts';
-import { commandLineOf, roleProcesses, serverProcesses } from '../../cli/up/roles.ts';
+import { loadContext } from '../../daemon/context.ts';
+import { joinCluster } from '../../daemon/join/join.ts';
+import { readTokenText, tokenText } from '../../daemon/join/token-text.ts';
+import { createToken } from '../../daemon/join/tokens.ts';
+import { newAuthority } from '../../daemon/nats-server/certificate.ts';
+import { makePlace, placeOf } from '../../daemon/place.ts';
+import { commandLineOf, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
 import { readCreds } from '../../messaging/nats/trust.ts';
-import { newAuthority } from '../../messaging/server/certificate.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { codeOf } from '../conformance/worlds.ts';
 import {

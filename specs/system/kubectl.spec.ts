@@ -1,7 +1,7 @@
 // The real kubectl with a cluster that `troupe up` started, as somebody uses it who knows Kubernetes.
 
 import { readFile, stat } from 'node:fs/promises';
-import { placeOf } from '../../cli/up/place.ts';
+import { placeOf } from '../../daemon/place.ts';
 import { kubectlFor, rowsOf } from '../support/kubectl-run.ts';
 import { type RealCluster, startRealCluster } from '../support/real-cluster.ts';
 

@@ -2,9 +2,9 @@
 import * as fs from 'node:fs';
 import { join } from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { placeOf, readPlan } from '../../cli/up/place.ts';
-import { roleProcesses } from '../../cli/up/roles.ts';
-import { startNatsServer } from '../../messaging/server/index.ts';
+import { startNatsServer } from '../../daemon/nats-server/index.ts';
+import { placeOf, readPlan } from '../../daemon/place.ts';
+import { roleProcesses } from '../../daemon/roles.ts';
 import { busybox, leftovers, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
 jest.setTimeout(180_000);

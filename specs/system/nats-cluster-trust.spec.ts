@@ -5,6 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { machineFacts } from '../../actors/node/agent/real-machine.ts';
+import { newAuthority } from '../../daemon/nats-server/certificate.ts';
+import { issueTrust, type NatsCluster, readSeeds, startNatsCluster } from '../../daemon/nats-server/index.ts';
 import { connectNats, type NatsWorld, spreadClaims } from '../../messaging/nats/index.ts';
 import {
   credsText,
@@ -16,8 +18,6 @@ import {
   userJwt,
 } from '../../messaging/nats/trust.ts';
 import { type Member, permissionsOf } from '../../messaging/permissions.ts';
-import { newAuthority } from '../../messaging/server/certificate.ts';
-import { issueTrust, type NatsCluster, readSeeds, startNatsCluster } from '../../messaging/server/index.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';

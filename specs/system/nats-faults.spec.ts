@@ -4,9 +4,9 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect, type NatsConnection } from '@nats-io/transport-node';
+import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
 import type { NatsWorld } from '../../messaging/nats/index.ts';
 import type { Bucket } from '../../messaging/ports.ts';
-import { type NatsServer, startNatsServer } from '../../messaging/server/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { clock, codeOf, connectTo, observe, read, text } from '../conformance/worlds.ts';
 

@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { findServer } from '../../daemon/nats-server/index.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
-import { findServer } from '../../messaging/server/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { clock, codeOf, text } from '../conformance/worlds.ts';
 

@@ -3,8 +3,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:f
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { findServer, type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
 import { connectNats } from '../../messaging/nats/index.ts';
-import { findServer, type NatsServer, startNatsServer } from '../../messaging/server/index.ts';
 import { silentTrace, systemRandom } from '../../messaging/system/index.ts';
 import { clock, codeOf, connectTo, read, text, untilStatus } from '../conformance/worlds.ts';
 

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { Kvm } from '@nats-io/kv';
 import { Svcm } from '@nats-io/services';
 import { connect, type NatsConnection } from '@nats-io/transport-node';
+import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
 import type { NatsWorld } from '../../messaging/nats/index.ts';
-import { type NatsServer, startNatsServer } from '../../messaging/server/index.ts';
 import { connectTo, observe, read, text } from '../conformance/worlds.ts';
 
 let directory: string;

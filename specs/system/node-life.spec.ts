@@ -2,7 +2,7 @@
 // one real NATS. Short limits instead of long waits.
 
 import type { Agent } from '../../actors/node/agent/agent.ts';
-import { startSimulatedNode } from '../../lab/sim/node.ts';
+import { startSimulatedNode } from '../../library/simulated-node.ts';
 import { systemClock, systemRandom } from '../../messaging/system/index.ts';
 import { silentTrace } from '../../messaging/system/trace.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import path from 'node:path';
 import { cgroupFolders } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { podCgroups } from '../../actors/node/drivers/runtime/pod-cgroups.ts';
-import { namesOf } from '../../cli/up/place.ts';
+import { namesOf } from '../../daemon/place.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { bytesOf, cpuMillis } from '../../schemas/quantity.ts';

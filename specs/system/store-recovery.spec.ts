@@ -3,6 +3,8 @@ import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { type NatsServer, startNatsServer } from '../../daemon/nats-server/index.ts';
+import { eventually } from '../../daemon/nats-server/process.ts';
 import { writeBackup } from '../../daemon/store/backup-file.ts';
 import { type Checkpoint, readCheckpoint } from '../../daemon/store/checkpoint.ts';
 import { type PrivateStore, streamFolder, withConnection } from '../../daemon/store/maintenance.ts';
@@ -12,8 +14,6 @@ import { CheckpointRecorder } from '../../daemon/store/recorder.ts';
 import { loadSnapshot, type Snapshot, takeSnapshot } from '../../daemon/store/snapshot.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import type { Bucket } from '../../messaging/ports.ts';
-import { type NatsServer, startNatsServer } from '../../messaging/server/index.ts';
-import { eventually } from '../../messaging/server/process.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { newerServer } from '../support/newer-server.ts';
 

@@ -1,7 +1,7 @@
 // Services as a user has them on one machine: ranges and pool by flags of `up`, made by `expose` and `create service`,
 // reached at their addresses, by `port-forward svc/` and as a subject of NATS; a host that says other ranges is not let in.
 import { spawn } from 'node:child_process';
-import { placeOf } from '../../cli/up/place.ts';
+import { placeOf } from '../../daemon/place.ts';
 import { busybox, MAIN, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
 
 const POOL = '192.0.2.0/30';

@@ -2,13 +2,13 @@
 // afterwards, however the processes ended.
 import { mkdtemp, readdir, readFile, rm, stat } from 'node:fs/promises';
 import path from 'node:path';
-import { loadContext } from '../../cli/context.ts';
 import { fetchPage } from '../../cli/demo/page.ts';
-import { namesOf, placeOf } from '../../cli/up/place.ts';
-import { commandLineOf, roleProcesses, serverProcesses } from '../../cli/up/roles.ts';
+import { loadContext } from '../../daemon/context.ts';
+import { startNatsServer } from '../../daemon/nats-server/index.ts';
+import { namesOf, placeOf } from '../../daemon/place.ts';
+import { commandLineOf, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
 import { encode } from '../../messaging/envelope.ts';
 import type { Bus } from '../../messaging/ports.ts';
-import { startNatsServer } from '../../messaging/server/index.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

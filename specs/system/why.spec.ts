@@ -2,7 +2,7 @@
 // `troupe why` of those that wait and those that run.
 
 import { KERNEL_LIMITS } from '../../actors/kernel/limits.ts';
-import { type SimulatedNode, startSimulatedNode } from '../../lab/sim/node.ts';
+import { type SimulatedNode, startSimulatedNode } from '../../library/simulated-node.ts';
 import { silentTrace, systemClock, systemRandom } from '../../messaging/system/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PlacementReport } from '../../schemas/placement-report.ts';

@@ -2,12 +2,12 @@
 import * as fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { readKeyFile } from '../../daemon/nats-server/encryption.ts';
 import { readBackup, writeBackup } from '../../daemon/store/backup-file.ts';
 import { checkpointOf } from '../../daemon/store/checkpoint.ts';
 import { findLoss } from '../../daemon/store/damage.ts';
 import type { Snapshot } from '../../daemon/store/snapshot.ts';
 import { seededRandom } from '../../messaging/memory/seeded-random.ts';
-import { readKeyFile } from '../../messaging/server/encryption.ts';
 
 const root = fs.mkdtempSync(join(tmpdir(), 'troupe-backup-'));
 afterAll(() => fs.rmSync(root, { recursive: true }));

@@ -8,7 +8,7 @@ import {
   removeContext,
   saveContext,
   stateDirectory,
-} from '../../../cli/context.ts';
+} from '../../../daemon/context.ts';
 
 let root: string;
 beforeEach(async () => {

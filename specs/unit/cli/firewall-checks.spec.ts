@@ -1,6 +1,6 @@
 // What `troupe doctor` says of a machine's own packet filter, from what nft 1.0.6 and iptables 1.8.9 print.
-import type { Probe } from '../../../cli/doctor/check.ts';
-import { firewallChecks } from '../../../cli/doctor/firewall-checks.ts';
+import type { Probe } from '../../../daemon/checks/check.ts';
+import { firewallChecks } from '../../../daemon/checks/firewall-checks.ts';
 
 const PODS = '10.244.0.0/16';
 const FINE = [{ name: 'firewall', verdict: 'ok', found: 'no policy drops pod traffic' }];

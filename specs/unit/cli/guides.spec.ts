@@ -1,6 +1,6 @@
 // Runs the `troupe` commands of each single-cluster guide in order, with its manifests, on a simulated node.
 import { readdirSync, readFileSync } from 'node:fs';
-import { startSimulatedNode } from '../../../lab/sim/node.ts';
+import { startSimulatedNode } from '../../../library/simulated-node.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../messaging/system/index.ts';
 import { Rig } from './rig.ts';

@@ -1,5 +1,5 @@
-import type { Probe } from '../../../cli/doctor/check.ts';
 import { labChecks } from '../../../cli/doctor/lab-checks.ts';
+import type { Probe } from '../../../daemon/checks/check.ts';
 
 /** A machine on which `ip` prints this. */
 function machine(answers: Readonly<Record<string, string>>): Probe {

@@ -4,11 +4,11 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { askSigner } from '../../../cli/join/signer.ts';
-import { keysIn, labelKeys, takeKeys } from '../../../cli/up/keys.ts';
-import { placeOf } from '../../../cli/up/place.ts';
-import { planOf } from '../../../cli/up/start.ts';
-import { hostPort } from '../../../messaging/server/configuration.ts';
+import { askSigner } from '../../../daemon/join/signer.ts';
+import { keysIn, labelKeys, takeKeys } from '../../../daemon/keys.ts';
+import { hostPort } from '../../../daemon/nats-server/configuration.ts';
+import { placeOf } from '../../../daemon/place.ts';
+import { planOf } from '../../../daemon/start.ts';
 import { Rig } from './rig.ts';
 
 const THREE = '10.0.0.1 fd00::2 10.0.0.3';

@@ -1,7 +1,7 @@
 // The runtime and route checks of `doctor`, `up` and `node join`, on described machines.
 import { routeMetric } from '../../../actors/node/drivers/network/real-routes.ts';
-import type { Check, Probe } from '../../../cli/doctor/check.ts';
-import { nodeChecks } from '../../../cli/doctor/preflight.ts';
+import type { Check, Probe } from '../../../daemon/checks/check.ts';
+import { nodeChecks } from '../../../daemon/checks/preflight.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
 /** `texts` holds the output of each installed program and the content of each file, by base name. */

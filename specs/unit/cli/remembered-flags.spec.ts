@@ -3,9 +3,9 @@ import { Command } from 'commander';
 import { command as host } from '../../../cli/commands/host.ts';
 import { command as node } from '../../../cli/commands/node.ts';
 import { command as up } from '../../../cli/commands/up.ts';
-import type { Plan } from '../../../cli/up/place.ts';
 import { mergeFlags } from '../../../cli/up/remembered-flags.ts';
 import { type SettingFlags, settingsOf } from '../../../cli/up/settings.ts';
+import type { Plan } from '../../../daemon/place.ts';
 
 function parse(line: string, { declare }: Pick<typeof up, 'declare'> = up): SettingFlags {
   const command = new Command('up').exitOverride();

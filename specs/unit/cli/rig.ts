@@ -2,11 +2,11 @@
 // they print is kept.
 import { type RunningHost, startHost } from '../../../actors/host.ts';
 import type { LogsRequest } from '../../../actors/node/protocol.ts';
-import type { Context } from '../../../cli/context.ts';
 import { UsageError } from '../../../cli/errors.ts';
 import type { Input, Io, SourceText } from '../../../cli/io.ts';
 import { run } from '../../../cli/run.ts';
 import type { CliWorld } from '../../../cli/session.ts';
+import type { Context } from '../../../daemon/context.ts';
 import { type Client, clientOf } from '../../../messaging/client/index.ts';
 import { decode } from '../../../messaging/envelope.ts';
 import { type MemoryNetwork, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { containerProblem, simulatedDemo } from '../../../cli/demo/simulated.ts';
-import type { Probe } from '../../../cli/doctor/check.ts';
-import { realProbe } from '../../../cli/doctor/probe.ts';
 import { Progress } from '../../../cli/up/progress.ts';
+import type { Probe } from '../../../daemon/checks/check.ts';
+import { realProbe } from '../../../daemon/checks/probe.ts';
 import { ownFile, systemClock } from '../../../messaging/system/index.ts';
 
 function machine(capabilities: string, absent?: string): Probe {

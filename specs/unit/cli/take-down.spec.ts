@@ -3,7 +3,7 @@ import * as fs from 'node:fs';
 import { dirname, join } from 'node:path';
 import { run } from '../../../cli/run.ts';
 import type { CliWorld } from '../../../cli/session.ts';
-import { makePlace } from '../../../cli/up/place.ts';
+import { makePlace } from '../../../daemon/place.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 
 let directory: string;

@@ -1,10 +1,11 @@
 // Pure parts of up, down and doctor: command lines, mirrors, checks on a machine that only exists in the spec.
-import type { Probe } from '../../../cli/doctor/check.ts';
+
 import { directoryOf, leftoverChecks } from '../../../cli/doctor/leftovers.ts';
 import { machineChecks, nodeCheck } from '../../../cli/doctor/machine-checks.ts';
 import { mirrorsOf } from '../../../cli/up/mirrors.ts';
-import { roleOf } from '../../../cli/up/roles.ts';
 import { commandName } from '../../../cli/up/say.ts';
+import type { Probe } from '../../../daemon/checks/check.ts';
+import { roleOf } from '../../../daemon/roles.ts';
 
 const MAIN = '/opt/troupe/dist/cli/main.js';
 

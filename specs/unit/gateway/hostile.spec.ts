@@ -6,7 +6,7 @@ import {
   newAuthority,
   newClientCertificate,
   newServerCertificate,
-} from '../../../messaging/server/certificate.ts';
+} from '../../../daemon/nats-server/certificate.ts';
 import { systemClock } from '../../../messaging/system/index.ts';
 import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
 

@@ -2,7 +2,7 @@
 
 import type { Io } from '../../../cli/io.ts';
 import { givenToken } from '../../../cli/join/given-token.ts';
-import { tokenText } from '../../../cli/join/token-text.ts';
+import { tokenText } from '../../../daemon/join/token-text.ts';
 
 const token = { cluster: 'dev', servers: ['nats://a:1'], id: 'x', creds: 'c' };
 const text = tokenText(token);

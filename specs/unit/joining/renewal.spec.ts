@@ -3,9 +3,9 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, wri
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Joined } from '../../../actors/cluster/joining/desk.ts';
-import { loadContext } from '../../../cli/context.ts';
-import { keepCredential } from '../../../cli/join/renewal.ts';
-import { readTokenText, tokenText } from '../../../cli/join/token-text.ts';
+import { loadContext } from '../../../daemon/context.ts';
+import { keepCredential } from '../../../daemon/join/renewal.ts';
+import { readTokenText, tokenText } from '../../../daemon/join/token-text.ts';
 import { encode, respondError } from '../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import { credsText, newSeeds, newUser, readCreds, userJwt } from '../../../messaging/nats/trust.ts';

@@ -10,8 +10,8 @@ import {
   newAuthority,
   newClientCertificate,
   newServerCertificate,
-} from '../../../messaging/server/certificate.ts';
-import { issueTrust, serverPaths } from '../../../messaging/server/index.ts';
+} from '../../../daemon/nats-server/certificate.ts';
+import { issueTrust, serverPaths } from '../../../daemon/nats-server/index.ts';
 
 const DAY_MS = 86_400_000;
 const NOW = Date.UTC(2026, 0, 2, 3, 4, 5);

@@ -1,6 +1,6 @@
 // What is made of the servers' answers about durability: nothing is taken for granted that a server does not tell, and
 // servers that differ are told apart.
-import { durabilityCure } from '../../../cli/doctor/durability-cure.ts';
+import { durabilityCure } from '../../../daemon/checks/durability-cure.ts';
 import { durabilityOf } from '../../../messaging/nats/durability.ts';
 import { durabilityLine, serverLine } from '../../../messaging/nats/index.ts';
 import { factsIn, type SystemUser } from '../../../messaging/nats/servers.ts';

@@ -1,7 +1,7 @@
 // Both halves together, on the manual clock: the actors of claims and volumes, and the agent of a node that makes them,
 // mounts them and takes them off again.
 import type { Mount } from '../../../actors/node/drivers/runtime/port.ts';
-import { startSimulatedNode } from '../../../lab/sim/node.ts';
+import { startSimulatedNode } from '../../../library/simulated-node.ts';
 import { claim, podUsing, StorageWorld, storageClass } from '../../support/storage-world.ts';
 
 test('a claim is bound when a pod comes, and what the pod writes its successor reads', async () => {

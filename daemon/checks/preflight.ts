@@ -1,0 +1,81 @@
+// The checks that depend on how a node is configured: runtime, routes and firewall. `doctor` prints them, and `up`
+// and `node join` run them before they start anything.
+import { join } from 'node:path';
+import type { ClusterNetworks } from '../../actors/kernel/api/node-desk.ts';
+import { parseShape, SHAPE_FILE } from '../../actors/node/agent/joined-world.ts';
+import { realNodePaths } from '../../actors/node/agent/real-removal.ts';
+import { NODE_FILE } from '../../actors/node/agent/remembered-node.ts';
+import { cgroupDriverOf } from '../../actors/node/drivers/runtime/cri.ts';
+import { selectOciRuntimes } from '../../actors/node/drivers/runtime/oci-runtimes.ts';
+import { networksOf } from '../../actors/service/settled.ts';
+import type { Clock } from '../../messaging/ports.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { type Plan, placeOf } from '../place.ts';
+import { type Check, missing, ok, type Probe } from './check.ts';
+import { firewallChecks } from './firewall-checks.ts';
+import { realProbe } from './probe.ts';
+import { routeChecks } from './route-checks.ts';
+
+export interface NodeSetup extends Partial<Pick<Plan, 'runtime' | 'criSocket' | 'services'>> {
+  /** As the cluster reports them. Default: those that the node stored, else those of `services`. */
+  readonly networks?: ClusterNetworks;
+}
+
+/** Returns warnings for the user. Errors: `SETUP` if the node could not run pods. */
+export async function preflight(directory: string, setup: NodeSetup, clock: Clock): Promise<string[]> {
+  const checks = await nodeChecks(realProbe(), directory, setup, clock);
+  const lines = (wanted: Check['verdict']) =>
+    checks.filter(({ verdict }) => verdict === wanted).map(({ found, cure }) => `${found}. To fix: ${cure}`);
+  const errors = lines('missing');
+  if (errors.length > 0) throw new TroupeError('SETUP', errors.join('\n'));
+  return lines('warning');
+}
+
+export async function nodeChecks(
+  probe: Probe,
+  directory: string,
+  setup: NodeSetup,
+  clock: Clock,
+): Promise<Check[]> {
+  if (setup.runtime === 'simulated') return [];
+  // An existing runtime brings its own network.
+  if (setup.criSocket !== undefined) return [await existingRuntimeCheck(probe, setup.criSocket, clock)];
+  const stored = (name: string) => probe.read(join(realNodePaths(placeOf(directory).node).files, name));
+  const networks =
+    setup.networks ?? parseShape(await stored(SHAPE_FILE))?.networks ?? networksOf(setup.services);
+  const hasPodCidr = (await stored(NODE_FILE))?.includes('"podCIDR"') ?? false;
+  return [
+    await privateRuntimeCheck(probe),
+    ...(await routeChecks(probe, networks, hasPodCidr)),
+    ...(await firewallChecks(probe, networks.podNetwork)),
+  ];
+}
+
+async function privateRuntimeCheck(probe: Probe): Promise<Check> {
+  try {
+    return ok('runtime', (await selectOciRuntimes(probe)).summary);
+  } catch (error) {
+    if (!hasCode(error, 'SETUP')) throw error;
+    const [found = '', cure = ''] = error.message.split('. ');
+    return missing('runtime', found, cure);
+  }
+}
+
+async function existingRuntimeCheck(probe: Probe, socket: string, clock: Clock): Promise<Check> {
+  try {
+    const driver = await cgroupDriverOf({ socket, clock });
+    const found = `${socket} uses the ${driver} cgroup driver`;
+    if (driver === 'cgroupfs') return ok('runtime', found);
+    const { exitCode } = await probe.run('busctl', ['status', 'org.freedesktop.systemd1']);
+    if (exitCode === 0) return ok('runtime', found);
+    const cure = 'start dbus, or set SystemdCgroup = false in the configuration of the runtime';
+    return missing('runtime', `${found}, but systemd does not answer on D-Bus`, cure);
+  } catch (error) {
+    if (!hasCode(error, 'SETUP')) throw error;
+    return missing(
+      'runtime',
+      error.message,
+      'start the runtime with its CRI plugin enabled, or correct --cri-socket',
+    );
+  }
+}

@@ -1,0 +1,91 @@
+// A process's own way to the cluster, from the context file: waits for a server that is not there yet, since
+// supervisors start and restart things in any order.
+import { dirname } from 'node:path';
+import { connectNats, type NatsWorld } from '../messaging/nats/index.ts';
+import type { Login } from '../messaging/nats/options.ts';
+import type { Clock, Trace, World } from '../messaging/ports.ts';
+import { systemRandom } from '../messaging/system/index.ts';
+import { hasCode, TroupeError } from '../schemas/errors.ts';
+import { type Context, loadContext } from './context.ts';
+import { systemCredsBeside } from './join/signed.ts';
+import { systemCreds } from './nats-server/index.ts';
+
+const FIRST_WAIT_MS = 50;
+const MOST_WAIT_MS = 2_000;
+
+export interface ConnectedWorld {
+  readonly world: World;
+  readonly nats: NatsWorld;
+  readonly context: Context;
+}
+
+export interface ConnectOptions {
+  readonly contextFile: string;
+  /** Shown in the server's list of connections. */
+  readonly name: string;
+  readonly clock: Clock;
+  readonly trace: Trace;
+  readonly signal: AbortSignal;
+  /** Of a private nats-server: what was written into its configuration, in case that it does not tell. */
+  readonly syncAlways?: boolean;
+  /**
+   * The servers are asked what they are, and for another leader when one is lost, as their own user: whose credentials
+   * lie beside one's own or in `natsDirectory`, or whom the context names.
+   */
+  readonly asksServers?: boolean;
+  /** Where a private nats-server lies. */
+  readonly natsDirectory?: string;
+  /** Give up after so long; absent: when `signal` is aborted. */
+  readonly withinMs?: number;
+}
+
+/** Errors: `SETUP` without a context file, `UNAUTHORIZED`; `UNAVAILABLE` when the time is over or `signal` aborted. */
+export async function connectFrom(options: ConnectOptions): Promise<ConnectedWorld> {
+  const {
+    contextFile,
+    name,
+    clock,
+    trace,
+    signal,
+    syncAlways,
+    asksServers = false,
+    natsDirectory,
+    withinMs = Number.POSITIVE_INFINITY,
+  } = options;
+  const until = clock.monotonic() + withinMs;
+  const random = systemRandom();
+  for (let attempt = 0; ; attempt += 1) {
+    const context = await loadContext(contextFile);
+    if (!context) throw new TroupeError('SETUP', `there is no context file ${contextFile}`);
+    const { server, user, pass, creds, ca } = context;
+    const system = asksServers ? systemUser(context, natsDirectory) : undefined;
+    try {
+      const servers = server.split(',');
+      const nats = await connectNats({
+        servers,
+        name,
+        user,
+        pass,
+        creds,
+        ca,
+        clock,
+        random,
+        trace,
+        syncAlways,
+        system,
+      });
+      return { world: { clock, random, bus: nats.bus, store: nats.store, trace }, nats, context };
+    } catch (error) {
+      if (!hasCode(error, 'UNAVAILABLE') || clock.monotonic() >= until || signal.aborted) throw error;
+    }
+    await clock.sleep(Math.min(FIRST_WAIT_MS * 2 ** attempt, MOST_WAIT_MS), signal);
+  }
+}
+
+function systemUser({ creds, system }: Context, natsDirectory: string | undefined): Login | undefined {
+  const places = [natsDirectory, creds && dirname(creds)].filter((place) => place !== undefined);
+  const own = places.map(systemCreds).find((path) => path !== undefined);
+  if (own !== undefined) return { creds: own };
+  // A host that joined before there was one gets it there with its next renewal.
+  return system ?? (creds === undefined ? undefined : { creds: systemCredsBeside(creds) });
+}

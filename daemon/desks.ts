@@ -1,0 +1,62 @@
+// What a host with the keys of the cluster does for others: lets machines join, renews, makes tokens, revokes. Hosts
+// without the keys leave it to those that have them.
+import { JoinDesk } from '../actors/cluster/joining/desk.ts';
+import type { Revoked } from '../actors/cluster/joining/revocation.ts';
+import { TrustDesk } from '../actors/cluster/joining/trust-desk.ts';
+import { spreadClaims } from '../messaging/nats/index.ts';
+import { sealed, systemJwt, trustTexts, userJwt } from '../messaging/nats/trust.ts';
+import { HOST_SYSTEM_PERMISSIONS, type Member, permissionsOf } from '../messaging/permissions.ts';
+import type { Bucket, World } from '../messaging/ports.ts';
+import { subjectsOf } from '../messaging/subjects.ts';
+import type { Context } from './context.ts';
+import { readSeeds, systemCredsIn } from './nats-server/index.ts';
+import { placeOf } from './place.ts';
+
+export interface DesksOptions {
+  /** Where the keys may lie. */
+  readonly directory: string | undefined;
+  readonly host: string;
+  readonly context: Context;
+  readonly world: World;
+  readonly bucket: Bucket;
+}
+
+/** Undefined where the keys are not. Errors: `SETUP` when they cannot be read. */
+export function openDesks({
+  directory,
+  host,
+  context,
+  world,
+  bucket,
+}: DesksOptions): { stop(): void } | undefined {
+  const nats = directory === undefined ? undefined : placeOf(directory).nats;
+  const seeds = nats === undefined ? undefined : readSeeds(nats);
+  if (!nats || !seeds) return undefined;
+  const { cluster, server, ca } = context;
+  const servers = server.split(',');
+  const sign = (member: Member, publicKey: string, expiresAt: number) => {
+    const permissions = permissionsOf(member, cluster);
+    return userJwt(seeds, { name: `${member.role}-${member.name}`, publicKey, permissions, expiresAt });
+  };
+  const signSystem = ({ role, name }: Member, publicKey: string, expiresAt: number) =>
+    systemJwt(seeds, { name: `${role}-${name}`, publicKey, permissions: HOST_SYSTEM_PERMISSIONS, expiresAt });
+  const spread = async (revoked: readonly Revoked[]) => {
+    const upTo = Object.fromEntries(revoked.map((one) => [one.publicKey, one.upTo]));
+    const { account, systemAccount, accounts } = await trustTexts(seeds, cluster, upTo);
+    // Only hosts are users of the servers' own account.
+    const isHostAmong = revoked.some(({ role }) => role === 'host');
+    const changed = isHostAmong ? [account, systemAccount] : [account];
+    const options = { ...world, servers, ca, name: 'host (revoking)', creds: await systemCredsIn(nats) };
+    return spreadClaims(
+      options,
+      changed.map((key) => accounts[key]!),
+    );
+  };
+  const shared = { ...world, host, subjects: subjectsOf(cluster), bucket, sign, spread, servers };
+  const share = (sealTo: string) => sealed(JSON.stringify(seeds), sealTo);
+  const desks = [new JoinDesk({ ...shared, signSystem, share }), new TrustDesk(shared)];
+  const stop = () => {
+    for (const desk of desks) desk.stop();
+  };
+  return { stop };
+}

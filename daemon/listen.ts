@@ -1,0 +1,21 @@
+// Reads `--listen` and its like: the address at which other machines reach a server here. Not a wildcard, since they
+// are told this very address and the server's certificate is for it.
+import { isIP } from 'node:net';
+import type { Plan } from './place.ts';
+import { UsageError } from './usage-error.ts';
+
+const HOST = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/;
+
+/** `10.0.0.1`, `10.0.0.1:4222`, `[fd00::1]:4222`, `n1.example`. */
+export function listenOf(text: string, flag = 'listen', command = 'up'): NonNullable<Plan['listen']> {
+  const wrong = (why: string) => new UsageError(`invalid --${flag} "${text}": ${why}`, command);
+  const bare = isIP(text) === 6 ? [text, text, undefined] : /^(\[[^\]]+\]|[^:]+)(?::(\d+))?$/.exec(text);
+  if (!bare) throw wrong('use ADDRESS or ADDRESS:PORT');
+  const address = bare[1]!.replace(/^\[|\]$/g, '');
+  if (!isIP(address) && !HOST.test(address)) throw wrong('use ADDRESS or ADDRESS:PORT');
+  if (address === '0.0.0.0' || address === '::')
+    throw wrong('specify an address that other machines can reach');
+  const port = bare[2] === undefined ? undefined : Number(bare[2]);
+  if (port !== undefined && (port < 1 || port > 65_535)) throw wrong('the port must be between 1 and 65535');
+  return { address, port };
+}

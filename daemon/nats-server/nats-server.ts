@@ -1,0 +1,328 @@
+// A private nats-server with JetStream, for those who bring none: started in a directory of its own, on loopback or,
+// with TLS, where other machines reach it, with credentials nobody else has. A server that still runs from the same
+// directory is adopted rather than started twice.
+import { type ChildProcess, spawn } from 'node:child_process';
+import { closeSync, openSync, readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import type { Member } from '../../messaging/permissions.ts';
+import type { Clock } from '../../messaging/ports.ts';
+import { systemClock } from '../../messaging/system/clock.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { findServer, versionOf } from './binary.ts';
+import {
+  type ClusterSettings,
+  type ConfigurationInput,
+  type Credentials,
+  hostPort,
+  isLoopback,
+  isMaintenance,
+  newCredentials,
+  type Password,
+  type Paths,
+  pathsOf,
+  prepareDirectory,
+  type Remembered,
+  recall,
+  writeConfiguration,
+} from './configuration.ts';
+import { storeKey } from './encryption.ts';
+import { eventually, freePort, greeting, isOurs, livingPid, send } from './process.ts';
+import { spawnTracked } from './tracked-process.ts';
+import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
+
+/** JetStream reads its whole store before it answers. */
+const READY_MS = 20_000;
+const TERM_MS = 5_000;
+const KILL_MS = 5_000;
+const PORT_ATTEMPTS = 5;
+
+export interface NatsServerOptions {
+  /** Private to this server; created if missing. */
+  readonly directory: string;
+  /** The address to listen on. Default: loopback. Any other address uses TLS and requires `trust`. */
+  readonly host?: string;
+  /**
+   * Enables signed users with individual permissions. Their credentials and the keys are stored in the server's
+   * directory. `issued`: the holder of the keys has already written the trust settings there.
+   */
+  readonly trust?: { readonly cluster: string; readonly members: readonly Member[] } | 'issued';
+  /** Default `free`: any free port, reused after a restart. */
+  readonly port?: number | 'free';
+  /** Unique among the servers of a cluster. */
+  readonly name?: string;
+  /** Client credentials. Default: generated, and reused after a restart. */
+  readonly credentials?: Password;
+  /** With password authentication: the system account user. */
+  readonly system?: Password;
+  /** Runs the server as a member of a JetStream cluster. */
+  readonly cluster?: ClusterSettings;
+  /** Syncs each write to disk before acknowledging it. Needs nats-server 2.10. */
+  readonly syncAlways?: boolean;
+  /** If true, the server outlives this process, even if the whole process group is signalled. */
+  readonly detached?: boolean;
+  /** Listens on a temporary port that the usual clients do not know, and is never adopted. */
+  readonly maintenance?: boolean;
+  readonly environment?: NodeJS.ProcessEnv;
+  readonly clock?: Clock;
+}
+
+export interface NatsServer {
+  readonly url: string;
+  readonly port: number;
+  readonly pid: number;
+  readonly version: string;
+  readonly credentials: Credentials;
+  readonly syncAlways: boolean;
+  /** True if the server was already running. */
+  readonly adopted: boolean;
+  /** Stops the server gracefully, and kills it after a timeout. */
+  stop(): Promise<void>;
+  /** Kills the server immediately; its store is kept. */
+  kill(): Promise<void>;
+  /** Returns the path of a local user's credentials. */
+  creds(who: 'admin' | 'system' | Member): string;
+  /** Renews the certificate if it expires soon; true if it was renewed. */
+  renew(): Promise<boolean>;
+  /** Stops it if need be and starts it again, with the same port, credentials and store. */
+  restart(): Promise<void>;
+}
+
+/** Starts a private nats-server. Errors: `SETUP` if it is not installed, the port is in use or startup fails. */
+export async function startNatsServer(options: NatsServerOptions): Promise<NatsServer> {
+  const program = findServer(options.environment ?? process.env);
+  const version = await versionOf(program);
+  const server = new PrivateServer(options, program, version);
+  await server.start();
+  return server;
+}
+
+/** True if a server other than a maintenance server runs from this directory. */
+export function isServing(directory: string, environment: NodeJS.ProcessEnv = process.env): boolean {
+  const paths = pathsOf(resolve(directory));
+  return livingPid(paths, findServer(environment)) !== undefined && !isMaintenance(paths);
+}
+
+type Access = Pick<ConfigurationInput, 'credentials' | 'trust' | 'tls'>;
+
+const LOOPBACK = '127.0.0.1';
+
+/** One process, from its start to its end. */
+interface Life {
+  /** Undefined for one that was adopted. */
+  readonly child?: ChildProcess;
+  isOver: boolean;
+}
+
+class PrivateServer implements NatsServer {
+  readonly version: string;
+  readonly syncAlways: boolean;
+  port = 0;
+  pid = 0;
+  credentials: Credentials = {};
+  adopted = false;
+  readonly #options: NatsServerOptions;
+  readonly #program: string;
+  readonly #paths: Paths;
+  readonly #host: string;
+  readonly #clock: Clock;
+  #life: Life = { isOver: false };
+  #access: Access = {};
+
+  constructor(options: NatsServerOptions, program: string, version: string) {
+    this.#options = options;
+    this.#program = program;
+    this.#paths = pathsOf(resolve(options.directory));
+    this.#host = options.host ?? LOOPBACK;
+    this.#clock = options.clock ?? systemClock();
+    this.version = version;
+    this.syncAlways = options.syncAlways ?? false;
+    if (!isLoopback(this.#host) && !options.trust) {
+      throw new TroupeError('SETUP', `a nats-server at ${this.#host} needs signed credentials and TLS`);
+    }
+    if (this.syncAlways && /^2\.[0-9]\./.test(version)) {
+      throw new TroupeError(
+        'SETUP',
+        `nats-server ${version} cannot sync each write: 2.10 or later is needed`,
+      );
+    }
+  }
+
+  get url(): string {
+    const isSecure = this.#options.trust !== undefined && !isLoopback(this.#host);
+    return `${isSecure ? 'tls' : 'nats'}://${hostPort(this.#host, this.port)}`;
+  }
+
+  creds(who: 'admin' | 'system' | Member): string {
+    return this.#paths.creds(typeof who === 'string' ? who : `${who.role}-${who.name}`);
+  }
+
+  async renew(): Promise<boolean> {
+    const { trust } = this.#options;
+    if (!trust || trust === 'issued' || isLoopback(this.#host)) return false;
+    if (!(await prepareTls(this.#paths, trust.cluster, [this.#host], this.#clock.now())).isNew) return false;
+    send(this.pid, 'SIGHUP');
+    return true;
+  }
+
+  async start(): Promise<void> {
+    prepareDirectory(this.#paths);
+    const remembered = this.#options.maintenance ? undefined : recall(this.#paths);
+    await this.#endOther(remembered);
+    this.#access = await this.#prepare(remembered);
+    if (await this.#adopt()) return;
+    const wanted = this.#options.port ?? 'free';
+    const fixed = wanted !== 'free' ? wanted : remembered?.port;
+    for (let attempt = 1; ; attempt += 1) {
+      this.port = fixed ?? (await freePort(this.#host));
+      const reason = await this.#spawn();
+      if (reason === undefined) return;
+      // Somebody was quicker to take the free port.
+      if (fixed !== undefined || !/address already in use/.test(reason) || attempt >= PORT_ATTEMPTS) {
+        throw new TroupeError('SETUP', `nats-server failed to start: ${reason}`);
+      }
+    }
+  }
+
+  async stop(): Promise<void> {
+    await this.#end('SIGTERM', TERM_MS);
+  }
+
+  async kill(): Promise<void> {
+    await this.#end('SIGKILL', KILL_MS);
+  }
+
+  async restart(): Promise<void> {
+    if (this.#isAlive()) await this.stop();
+    await this.start();
+  }
+
+  /** Who is trusted and what the server proves itself with; settles how its neighbours get in. */
+  async #prepare(remembered: Remembered | undefined): Promise<Access> {
+    const { trust } = this.#options;
+    if (!trust) {
+      const credentials = this.#options.credentials ?? remembered?.credentials ?? newCredentials();
+      this.credentials = credentials;
+      return { credentials };
+    }
+    if (trust === 'issued') {
+      const { texts, tls } = readIssued(this.#paths, this.#host);
+      this.credentials = { ca: tls?.ca };
+      return { trust: texts, tls };
+    }
+    const { cluster, members } = trust;
+    const { texts, admin } = await prepareTrust(this.#paths, cluster, members);
+    const tls = isLoopback(this.#host)
+      ? undefined
+      : await prepareTls(this.#paths, cluster, [this.#host], this.#clock.now());
+    this.credentials = { creds: admin, ca: tls?.ca };
+    return { trust: texts, tls };
+  }
+
+  /** A server from before serves as it was configured: elsewhere or by password, it makes room for this one. */
+  async #endOther(remembered: Remembered | undefined): Promise<void> {
+    const pid = livingPid(this.#paths, this.#program);
+    if (pid === undefined) return;
+    const isTrusting = remembered?.credentials === undefined;
+    const wantsTrust = this.#options.trust !== undefined;
+    const fits = !remembered || ((remembered.host ?? LOOPBACK) === this.#host && isTrusting === wantsTrust);
+    if (fits && !isMaintenance(this.#paths)) return;
+    this.pid = pid;
+    this.#life = { isOver: false };
+    await this.stop();
+  }
+
+  async #adopt(): Promise<boolean> {
+    const pid = livingPid(this.#paths, this.#program);
+    const remembered = pid === undefined ? undefined : recall(this.#paths);
+    if (pid === undefined || !remembered) return false;
+    if (this.#options.maintenance)
+      throw new TroupeError('SETUP', `nats-server (pid ${pid}) is using the store`);
+    this.pid = pid;
+    this.#life = { isOver: false };
+    this.port = remembered.port;
+    this.adopted = true;
+    if (await this.#isReady()) return true;
+    throw new TroupeError(
+      'SETUP',
+      `nats-server (pid ${pid}) is running from ${this.#paths.directory} but is not responding`,
+    );
+  }
+
+  /** Starts the process; returns why it did not come up, if so. */
+  async #spawn(): Promise<string | undefined> {
+    const key = storeKey(this.#paths.directory)?.derive('store').toString('hex');
+    writeConfiguration(this.#paths, {
+      encrypted: key !== undefined,
+      maintenance: this.#options.maintenance,
+      name: this.#options.name ?? 'troupe',
+      host: this.#host,
+      port: this.port,
+      syncAlways: this.syncAlways,
+      cluster: this.#options.cluster,
+      system: this.#options.system,
+      ...this.#access,
+    });
+    this.adopted = false;
+    const log = openSync(this.#paths.log, 'w', 0o600);
+    const child = spawnTracked(this.#paths.directory, 'nats-server', (stdin) =>
+      spawn(this.#program, ['--config', this.#paths.configuration], {
+        detached: this.#options.detached ?? false,
+        stdio: [stdin, log, log],
+        env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', ...(key && { TROUPE_STORE_KEY: `"${key}"` }) },
+      }),
+    );
+    closeSync(log);
+    const life: Life = { child, isOver: false };
+    this.#life = life;
+    let failure: string | undefined;
+    child.on('error', (error) => {
+      failure = error.message;
+      life.isOver = true;
+    });
+    child.on('exit', () => {
+      life.isOver = true;
+    });
+    child.unref();
+    this.pid = child.pid ?? 0;
+    if (await this.#isReady()) return undefined;
+    const reason = failure ?? this.#lastWords();
+    if (!life.isOver) await this.kill();
+    return reason;
+  }
+
+  #isReady(): Promise<boolean> {
+    return eventually(this.#clock, READY_MS, async () => {
+      if (this.#life.isOver) return true;
+      const info = await greeting(this.#host, this.port);
+      // Somebody else's server may answer on the port that ours failed to take.
+      return info?.jetstream === true && this.#isAlive();
+    }).then((ended) => ended && this.#isAlive());
+  }
+
+  #isAlive(): boolean {
+    const { child, isOver } = this.#life;
+    // A child is over when its exit was announced: only then are its port and files free.
+    if (child) return !isOver;
+    return this.pid > 1 && isOurs(this.pid, this.#paths, this.#program);
+  }
+
+  async #end(signal: 'SIGTERM' | 'SIGKILL', withinMs: number): Promise<void> {
+    if (!this.#isAlive()) return;
+    send(this.pid, signal);
+    if (await eventually(this.#clock, withinMs, () => !this.#isAlive())) return;
+    send(this.pid, 'SIGKILL');
+    if (await eventually(this.#clock, KILL_MS, () => !this.#isAlive())) return;
+    throw new TroupeError('INTERNAL', `nats-server (pid ${this.pid}) did not exit`);
+  }
+
+  /** The reason as the server logged it. */
+  #lastWords(): string {
+    try {
+      const lines = readFileSync(this.#paths.log, 'utf8').trim().split('\n');
+      const fatal = lines.findLast((line) => /\[(FTL|ERR)\]/.test(line)) ?? lines.at(-1);
+      return fatal?.replace(/^\[\d+\]\s+\S+\s+\S+\s+/, '') || `see ${this.#paths.log}`;
+    } catch {
+      return 'it left no log';
+    }
+  }
+}

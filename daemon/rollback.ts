@@ -1,0 +1,47 @@
+// Undoes a failed or interrupted `up`: only what that start did, never what was there before.
+import { realNodePaths } from '../actors/node/agent/real-removal.ts';
+import { containerdPaths } from '../actors/node/drivers/runtime/containerd-config.ts';
+import { shimsOf } from '../actors/node/drivers/runtime/processes.ts';
+import { loadContext, saveContext } from './context.ts';
+import { type Place, type Plan, placeOf, readPlan, usesExternalServer, writePlan } from './place.ts';
+import { roleProcesses, serverProcesses } from './roles.ts';
+import { removeStateFiles, stateFiles } from './state-files.ts';
+import { type StopOptions, stopCluster, terminateRoles } from './take-down.ts';
+
+/** Takes the pid of the supervisor that the failed start spawned, if it got that far. */
+export type Rollback = (supervisor: number | undefined) => Promise<void>;
+
+/** Call before anything in the directory is changed. */
+export async function prepareRollback(options: StopOptions): Promise<Rollback> {
+  const place = placeOf(options.directory);
+  const former = readPlan(place);
+  const context = former && usesExternalServer(former) ? await loadContext(place.context) : undefined;
+  const { own: existing } = stateFiles(place.directory, former);
+  const wasRunning = roleProcesses(place.directory).length + serverProcesses(place.nats).length > 0;
+  const hadContainers = former !== undefined && mayHaveContainers(place, former);
+  return async (supervisor) => {
+    // A concurrent `up` has won.
+    if (roleProcesses(place.directory).some(({ role, pid }) => role === 'up' && pid !== supervisor)) return;
+    if (supervisor !== undefined && !wasRunning)
+      await (hadContainers ? terminateRoles : stopCluster)(options);
+    if (context) await saveContext(place.context, context);
+    if (former) writePlan(place, former);
+    else if (!wasRunning) {
+      // The files of a restored store belong together, including those that this start added.
+      const hadStore = existing.some((path) => path.startsWith('nats/'));
+      const plan = readPlan(place);
+      const store = stateFiles(place.directory, plan).own.filter((path) =>
+        /^(nats\/|node\/persistent$)/.test(path),
+      );
+      await removeStateFiles(place.directory, plan, hadStore ? [...existing, ...store] : existing);
+    }
+  };
+}
+
+/** Containers outlive Troupe's own processes. */
+function mayHaveContainers({ node }: Place, { runtime, criSocket }: Plan): boolean {
+  if (runtime !== 'containerd') return false;
+  return (
+    criSocket !== undefined || shimsOf(containerdPaths(realNodePaths(node).containerd).socket).length > 0
+  );
+}

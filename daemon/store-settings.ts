@@ -1,0 +1,39 @@
+// Applies the settings that act on the private store before its server starts.
+
+import type { Clock } from '../messaging/ports.ts';
+import { storeKey } from './nats-server/encryption.ts';
+import { isServing } from './nats-server/nats-server.ts';
+import { type Plan, placeOf } from './place.ts';
+import type { Progress } from './reporting.ts';
+import { type PrepareOptions, prepareStore } from './store/private-store.ts';
+import { UsageError } from './usage-error.ts';
+
+export type StoreFlags = PrepareOptions;
+
+interface StoreOptions {
+  readonly directory: string;
+  readonly store?: StoreFlags;
+  readonly clock: Clock;
+  readonly progress: Progress;
+}
+
+/** Checks the store, applies the flags and prints the warnings. Errors: `SETUP`. */
+export async function applyStoreFlags(options: StoreOptions, plan: Plan, isRunning = false): Promise<void> {
+  const { directory, store = {}, clock, progress } = options;
+  const hasFlags = store.acceptDataLoss || store.encryptionKeyFile !== undefined;
+  if (hasFlags && !plan.privateServer)
+    throw new UsageError(
+      '--accept-data-loss and --encryption-key-file apply only to a private nats-server',
+      'up',
+    );
+  if (!plan.privateServer || (isRunning && !hasFlags)) return;
+  const target = { directory: placeOf(directory).nats, cluster: plan.cluster, clock };
+  // The supervisor owns the store, even while it refuses to restart the server.
+  if (
+    isRunning &&
+    (!isServing(target.directory) ||
+      (store.encryptionKeyFile && !storeKey(target.directory, store.encryptionKeyFile)))
+  )
+    throw new UsageError('the store cannot be changed while the cluster runs: run "troupe stop" first', 'up');
+  for (const warning of await prepareStore(target, store)) progress.say(`WARNING: ${warning}`);
+}

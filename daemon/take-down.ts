@@ -1,0 +1,94 @@
+// Stops a cluster on this machine, and erases it. Both work from whatever state it was left in, and can be
+// repeated after an interruption.
+import { rm } from 'node:fs/promises';
+import { relative } from 'node:path';
+import { persistentVolumes, realNodePaths, removeRealNode } from '../actors/node/agent/real-removal.ts';
+import type { Clock } from '../messaging/ports.ts';
+import { removeContext } from './context.ts';
+import { type Plan, placeOf, readPlan, usesExternalServer } from './place.ts';
+import type { Progress } from './reporting.ts';
+import { endProcesses, roleProcesses, serverProcesses } from './roles.ts';
+import { removeStateFiles } from './state-files.ts';
+
+const SUPERVISOR_MS = 3_000;
+const PROCESS_MS = 8_000;
+const SERVER_MS = 10_000;
+
+export interface StopOptions {
+  readonly directory: string;
+  readonly clock: Clock;
+  readonly progress: Pick<Progress, 'say' | 'step'>;
+}
+
+export interface TakeDownOptions extends StopOptions {
+  /** Keep the store and the agent's files, so that `up` resumes the cluster. */
+  readonly keepData: boolean;
+  /** Keep the contents of persistent volumes, even if everything else is erased. */
+  readonly keepVolumes: boolean;
+}
+
+/** Terminates processes and containers and keeps the data. Resolves to false if there is no cluster. */
+export async function stopCluster(options: StopOptions): Promise<boolean> {
+  const place = placeOf(options.directory);
+  const plan = readPlan(place);
+  if (!plan && roleProcesses(place.directory).length === 0) return false;
+  const step = options.progress.step('terminating processes');
+  try {
+    await terminateRoles(options);
+    step.note('removing containers and their network');
+    if (plan) await removeNode(place.node, plan, options);
+  } finally {
+    step.done();
+  }
+  if (!plan) return true;
+  // The next start writes these again. Otherwise the context is the only record of how to connect.
+  if (!plan.joined && !usesExternalServer(plan)) await removeContext(place.context);
+  if (plan.joined?.role !== 'node') await rm(place.kubeconfig, { force: true });
+  return true;
+}
+
+/** Terminates the supervisor, host, node and nats-server. Containers keep running. */
+export async function terminateRoles({ directory, clock }: StopOptions): Promise<void> {
+  const place = placeOf(directory);
+  await endProcesses(pidsOf(place.directory, ['up']), { clock, withinMs: SUPERVISOR_MS });
+  await endProcesses(pidsOf(place.directory, ['host', 'node', 'demo']), { clock, withinMs: PROCESS_MS });
+  await endProcesses(serverProcesses(place.nats), { clock, withinMs: SERVER_MS });
+}
+
+/** Resolves to false if there was nothing to take down. */
+export async function takeDown(options: TakeDownOptions): Promise<boolean> {
+  const { keepData, keepVolumes } = options;
+  const place = placeOf(options.directory);
+  const existed = await stopCluster(options);
+  if (keepData) return existed;
+  // A cluster that was taken down before may have left its volumes.
+  const hasVolumes = persistentVolumes(place.node).length > 0;
+  if (!existed && (keepVolumes || !hasVolumes)) return false;
+  const volumes = relative(place.directory, realNodePaths(place.node).persistent);
+  await removeStateFiles(place.directory, readPlan(place), keepVolumes && hasVolumes ? [volumes] : []);
+  return true;
+}
+
+function pidsOf(directory: string, roles: readonly string[]): number[] {
+  return roleProcesses(directory)
+    .filter(({ role }) => roles.includes(role))
+    .map(({ pid }) => pid);
+}
+
+async function removeNode(directory: string, plan: Plan, options: StopOptions): Promise<void> {
+  if (plan.runtime !== 'containerd' || plan.joined?.role === 'host') return;
+  const { clock, progress } = options;
+  const { bridge, cgroupRoot, criSocket, cluster, node } = plan;
+  const log = (line: string) => progress.say(line);
+  await removeRealNode({
+    directory,
+    bridge,
+    cgroupRoot,
+    criSocket,
+    cluster,
+    node,
+    clock,
+    log,
+    keepImages: true,
+  });
+}

@@ -1,0 +1,113 @@
+// A simulated node: the real agent on a runtime and a disk in memory. Everything but the containers is as on a
+// machine.
+import { type Agent, startAgent } from '../actors/node/agent/agent.ts';
+import type { NodeCapacity } from '../actors/node/agent/promises.ts';
+import type { Note } from '../actors/node/agent/scope.ts';
+import { MemoryNameSockets } from '../actors/node/drivers/dns/memory-sockets.ts';
+import { MemoryFiles } from '../actors/node/drivers/files/memory.ts';
+import type { Prober } from '../actors/node/drivers/probes/port.ts';
+import {
+  type RuntimeCall,
+  type SimulatedFault,
+  SimulatedRuntime,
+} from '../actors/node/drivers/simulated/runtime.ts';
+import type { SimulatedImage } from '../actors/node/drivers/simulated/runtime-images.ts';
+import { MemoryStorage } from '../actors/node/drivers/storage/memory.ts';
+import { memoryRequests } from '../actors/node/drivers/subjects/memory.ts';
+import type { PodAnswer, PodRequest } from '../actors/node/drivers/subjects/port.ts';
+import { MemoryVolumes } from '../actors/node/drivers/volumes/memory.ts';
+import type { World } from '../messaging/ports.ts';
+
+/** A middling machine. */
+export const SIMULATED_CAPACITY: NodeCapacity = { cpuMillis: 8_000, memoryBytes: 32 * 2 ** 30, pods: 110 };
+
+export interface SimulatedNodeOptions {
+  readonly world: World;
+  readonly cluster: string;
+  readonly node: string;
+  readonly shards: number;
+  readonly address?: string;
+  readonly capacity?: NodeCapacity;
+  readonly labels?: Readonly<Record<string, string>>;
+  /** Behaviour of images. Containers of unlisted images run until stopped. */
+  readonly images?: Readonly<Record<string, SimulatedImage>>;
+  readonly latencyMs?: Partial<Record<RuntimeCall, number>>;
+  readonly fault?: (call: RuntimeCall, subject: string) => SimulatedFault | undefined;
+  readonly note?: Note;
+  /** The machine of a previous agent of this node, whose containers the new agent adopts. */
+  readonly machine?: SimulatedMachine;
+}
+
+/** The state that survives an agent restart: containers and disk. */
+export interface SimulatedMachine {
+  readonly runtime: SimulatedRuntime;
+  readonly files: MemoryFiles;
+  readonly volumes: MemoryVolumes;
+  /** The simulated network on which the node's DNS server listens. */
+  readonly names: MemoryNameSockets;
+}
+
+export interface SimulatedNode {
+  readonly agent: Agent;
+  readonly machine: SimulatedMachine;
+}
+
+/** Starts a simulated node. It is ready when {@link Agent.ready} resolves. */
+export async function startSimulatedNode(options: SimulatedNodeOptions): Promise<SimulatedNode> {
+  const { world, cluster, node, shards, note, labels } = options;
+  const machine = options.machine ?? machineOf(options);
+  const { runtime, files, volumes, names } = machine;
+  const address = options.address ?? '127.0.0.1';
+  const agent = await startAgent({
+    world,
+    cluster,
+    node,
+    runtime,
+    files,
+    volumes,
+    storage: new MemoryStorage(volumes),
+    prober: runtime.prober,
+    names,
+    requests: memoryRequests(world.clock, (asked) => simulatedAnswer(runtime.prober, asked)),
+    shards,
+    note,
+    labels,
+    capacity: options.capacity ?? SIMULATED_CAPACITY,
+    addresses: [
+      { type: 'InternalIP', address },
+      { type: 'Hostname', address: node },
+    ],
+    // Its containers end with this process, so that whoever starts it anew is the same machine.
+    identity: { id: `simulated/${node}` },
+    onPodCIDR: (cidr) => runtime.usePodCIDR(cidr),
+  });
+  return { agent, machine };
+}
+
+/** Simulated containers answer requests as they answer probes, whatever the method and the body. */
+async function simulatedAnswer(prober: Prober, asked: PodRequest): Promise<PodAnswer | undefined> {
+  const headers = Object.entries(asked.headers).map(([name, value]) => ({ name, value }));
+  const answer = await prober.http({ ...asked, scheme: 'HTTP', headers });
+  if ('failure' in answer) return undefined;
+  return { status: answer.status, headers: {}, body: new TextEncoder().encode(answer.body) };
+}
+
+function machineOf({ world, images, latencyMs, fault }: SimulatedNodeOptions): SimulatedMachine {
+  const { clock, random } = world;
+  const files = new MemoryFiles();
+  const volumes = new MemoryVolumes();
+  const writeLog = (path: string, line: string) => files.append(path, line);
+  const writeFile = (...file: Parameters<MemoryVolumes['write']>) => volumes.write(...file);
+  const podCIDR = '10.244.0.0/24';
+  const runtime = new SimulatedRuntime({
+    clock,
+    random,
+    podCIDR,
+    images,
+    latencyMs,
+    fault,
+    writeLog,
+    writeFile,
+  });
+  return { runtime, files, volumes, names: new MemoryNameSockets(clock) };
+}
