@@ -23,7 +23,6 @@ import {
   Offer,
   OfferAnswer,
   PortForwardRequest,
-  Pulling,
   ReportAnswer,
   Run,
   Stop,
@@ -38,14 +37,8 @@ import {
   PodRefused,
   PodUnplaced,
 } from './pod/events.ts';
-import { Balanced } from './service/balancer/balanced.ts';
 import { ServiceBalanced } from './service/events.ts';
-import {
-  SNAPSHOT_MAIL_MESSAGES,
-  STORAGE_FACTS,
-  STORAGE_MAIL_MESSAGES,
-  STORAGE_NODE_MESSAGES,
-} from './volume/messages.ts';
+import { SNAPSHOT_MAIL_MESSAGES, STORAGE_MAIL_MESSAGES, STORAGE_NODE_MESSAGES } from './volume/messages.ts';
 import { CronSeen, CronUnmade } from './workload/cron/events.ts';
 import { DeploymentCollided, DeploymentSeen } from './workload/deployment/events.ts';
 import { JobSeen, JobUnmade } from './workload/job/events.ts';
@@ -341,36 +334,3 @@ export const MAIL_MESSAGES: readonly MessageRow[] = [
   ...STORAGE_MAIL_MESSAGES,
   ...SNAPSHOT_MAIL_MESSAGES,
 ];
-
-const POD_FACT = 'troupe.<cluster>.fact.pods.<namespace>.<name>';
-const NODE_FACT = 'troupe.<cluster>.fact.nodes._.<name>';
-const SERVICE_FACT = 'troupe.<cluster>.fact.services.<namespace>.<name>';
-const ANY_FACT = 'troupe.<cluster>.fact.<plural>.<namespace>.<name>';
-
-/** The news: facts, each a CloudEvent. `body` is its `data`. */
-export const FACT_MESSAGES: readonly MessageRow[] = [
-  fact(`${ANY_FACT}.created`, OBJECT, 'The object was created.'),
-  fact(`${ANY_FACT}.changed`, OBJECT, 'A request changed the object.'),
-  fact(`${ANY_FACT}.deleting`, OBJECT, 'Deletion was requested.'),
-  fact(`${ANY_FACT}.deleted`, OBJECT, 'The object was deleted.'),
-  fact(`${ANY_FACT}.quarantined`, OBJECT, 'Quarantined after repeated failures.', '`event`, `message`'),
-  fact(`${POD_FACT}.scheduled`, 'Pod', 'The pod was bound to a node.', '`node`'),
-  fact(`${POD_FACT}.unschedulable`, 'Pod', 'No node can run the pod now.', '`message`'),
-  fact(`${POD_FACT}.unscheduled`, 'Pod', 'Unbound after a scheduling conflict.', '`node`, `message`'),
-  fact(`${POD_FACT}.pulling`, 'agent', 'Image pull progress: first, last and once a second.', Pulling),
-  fact(`${POD_FACT}.started`, 'Pod', "The pod's containers are running.", '`node`'),
-  fact(`${POD_FACT}.ready`, 'Pod', 'The pod became ready.', '`node`'),
-  fact(`${POD_FACT}.unready`, 'Pod', 'The pod is no longer ready.', '`node`'),
-  fact(`${POD_FACT}.backedoff`, 'Pod', 'A container restart or image pull is backing off.', '`node`'),
-  fact(`${POD_FACT}.completed`, 'Pod', 'All containers exited successfully.', '`node`'),
-  fact(`${POD_FACT}.failed`, 'Pod', 'The pod failed.', '`node`'),
-  fact(`${POD_FACT}.evicted`, 'Pod', 'The pod was evicted.', '`reason`'),
-  fact(`${NODE_FACT}.ready`, 'Node', 'The node is registered, has a pod CIDR and sends heartbeats.'),
-  fact(`${NODE_FACT}.silent`, 'Node', "The node's heartbeat stopped."),
-  fact(`${SERVICE_FACT}.balanced`, 'Service', "The Service's load balancer assignment changed.", Balanced),
-  ...STORAGE_FACTS,
-];
-
-function fact(subject: string, from: string, about: string, body: t.Any | string = ''): MessageRow {
-  return { subject, from, about, body };
-}

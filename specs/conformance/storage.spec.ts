@@ -1,4 +1,5 @@
 // One body for both sides of the Storage port. The real side mounts, and takes loop devices, so it needs root.
+
 import { mkdtemp, open, readdir, readFile, rm, stat, statfs, truncate, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -18,6 +19,7 @@ import type { Volumes } from '../../actors/node/drivers/volumes/port.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import type { VolumeSource } from '../../actors/volume/protocol.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
+import { loopsBelow } from '../support/loop-devices.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 const MIB = 2 ** 20;
@@ -88,17 +90,6 @@ const sides: Record<string, () => Promise<Side>> = {
     };
   },
 };
-
-/** Loop devices of images below a directory. One that the kernel frees with its last user is free. */
-async function loopsBelow(root: string): Promise<string[]> {
-  const { stdout } = await runProgram('losetup', [
-    '--noheadings',
-    '--raw',
-    '--output',
-    'AUTOCLEAR,BACK-FILE',
-  ]);
-  return stdout.split('\n').filter((line) => line.startsWith(`0 ${root}/`));
-}
 
 const volumeOf = (name: string, source: VolumeSource, more: Partial<MachineVolume> = {}): MachineVolume => ({
   name,

@@ -1,12 +1,7 @@
 // Generates the API reference pages from the codecs, message tables and error table.
 import * as t from 'io-ts';
-import {
-  API_MESSAGES,
-  FACT_MESSAGES,
-  MAIL_MESSAGES,
-  type MessageRow,
-  NODE_MESSAGES,
-} from '../../actors/messages.ts';
+import { FACT_MESSAGES } from '../../actors/fact-messages.ts';
+import { API_MESSAGES, MAIL_MESSAGES, type MessageRow, NODE_MESSAGES } from '../../actors/messages.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import { SUBJECTS } from '../../messaging/subjects.ts';
 import { markdownOf } from '../../schemas/docs.ts';

@@ -1,7 +1,8 @@
 // What a node may say, by whom the subject says it is: its own Node and pods, what those refer to, and nothing else, in
 // Kubernetes' words.
 
-import { FACT_MESSAGES, MAIL_MESSAGES } from '../../../actors/messages.ts';
+import { FACT_MESSAGES } from '../../../actors/fact-messages.ts';
+import { MAIL_MESSAGES } from '../../../actors/messages.ts';
 import { ANNOUNCED_BY_NODES, TOLD_BY_NODES } from '../../../actors/node/authority/rules.ts';
 import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, shardOf } from '../../../messaging/identity.ts';

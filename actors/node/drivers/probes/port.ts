@@ -1,6 +1,6 @@
 // What a node asks of a container over the network: the port behind probes and HTTP hooks. It tells what was answered
 // and in which words an attempt failed; what that means for the container is decided elsewhere. Real adapter: real.ts;
-// twin: actors/node/drivers/simulated/prober.ts. One conformance spec holds for both. Each question leaves no timer and no socket behind.
+// twin: simulated/prober.ts. One conformance spec holds for both. Each question leaves no timer and no socket behind.
 
 /** Where a question goes. `host` is an address or a name. */
 export interface Place {

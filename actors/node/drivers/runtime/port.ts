@@ -1,5 +1,5 @@
 // The port to a container runtime: what an agent asks of CRI v1, in our own shapes. The real side is `cri.ts`, its
-// twin is `actors/node/drivers/simulated/runtime.ts`; one conformance spec holds for both. No call is retried here: the agent decides.
+// twin is `simulated/runtime.ts`; one conformance spec holds for both. No call is retried here: the agent decides.
 // Times are milliseconds since the epoch, 0 when unknown. Ids are opaque strings.
 //
 // Every call fails with a TroupeError of code `RUNTIME` whose details are {@link RuntimeErrorDetails}. Source of the
