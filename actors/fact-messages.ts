@@ -5,6 +5,7 @@ import { Pulling } from './node/protocol.ts';
 import { Balanced } from './service/balancer/balanced.ts';
 import { STORAGE_FACTS } from './volume/messages.ts';
 
+const OBJECT = 'the object';
 const POD_FACT = 'troupe.<cluster>.fact.pods.<namespace>.<name>';
 const NODE_FACT = 'troupe.<cluster>.fact.nodes._.<name>';
 const SERVICE_FACT = 'troupe.<cluster>.fact.services.<namespace>.<name>';
