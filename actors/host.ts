@@ -82,12 +82,12 @@ function definitionsFor(
 
 export interface StartHostOptions
   extends Omit<HostOptions, 'definitions' | 'networks' | 'sharedRule' | 'hostedKind' | 'view' | 'prepare'> {
-  /** Kinds of the embedder's own, beside Troupe's. */
+  /** Custom kinds to serve in addition to the built-in ones. */
   readonly definitions?: readonly ActorDefinition[];
   readonly liveness?: Partial<LivenessLimits>;
   /** Address ranges of Services and pods, and node ports. The first host fixes them; others get CONFLICT. */
   readonly services?: Partial<ServiceRanges>;
-  /** Addresses of load balancers, where none are configured yet: networks or ranges, separated by commas. */
+  /** Load balancer IPs, as comma-separated CIDRs or ranges. Used only if the cluster has no pool yet. */
   readonly loadBalancerPool?: string;
   /** Changes how much history the whole cluster keeps. Default: the stored setting. */
   readonly historyRetention?: Retention;
@@ -95,9 +95,9 @@ export interface StartHostOptions
 
 export interface RunningHost extends AsyncDisposable {
   readonly kernel: Host;
-  /** Gives its actors over to the other hosts and ends. */
+  /** Hands its actors over to the other hosts, then stops. */
   stop(): Promise<void>;
-  /** Ends without a word, as a crash does. */
+  /** Stops immediately without a handover, to simulate a crash. */
   crash(): void;
 }
 

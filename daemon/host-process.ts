@@ -72,7 +72,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
     const { replaced } = host.kernel;
     await untilAborted(AbortSignal.any([signal, replaced]));
     replaced.throwIfAborted();
-    trace.log('info', 'host ends');
+    trace.log('info', 'the host is exiting');
     desks?.stop();
     const closed = gateway?.stop();
     // What it still says to the cluster it may say to this host.

@@ -43,7 +43,9 @@ export async function supervise(options: SupervisorOptions): Promise<void> {
     await part.start();
     const { url, credentials, version, adopted } = part.server!;
     await saveContexts(place, plan, { url, ca: credentials.ca });
-    options.log(`nats-server ${version} ${adopted ? 'runs already' : 'started'} as process ${part.pid}`);
+    options.log(
+      `nats-server ${version} ${adopted ? 'is already running' : 'started'} as process ${part.pid}`,
+    );
     keepers.push(keep(part, options, true));
   }
   for (const part of roleParts(options)) keepers.push(keep(part, options, false));

@@ -102,7 +102,7 @@ export function refusalOf(error: unknown): ValueAnswer {
   const told = error instanceof TroupeError ? error : new TroupeError('INTERNAL', 'Internal error occurred');
   const { message = '', ...rest } = statusOf(told);
   // Whoever asks over HTTP knows nothing of subjects.
-  const cause = told.code === 'TOO_LARGE' ? 'the object is too large:' : 'the cluster does not answer:';
+  const cause = told.code === 'TOO_LARGE' ? 'the object is too large:' : 'the cluster is not responding:';
   const status = { ...rest, message: message.replace(/^troupe\.\S+:/, cause) };
   const seconds = Number(status.details?.retryAfterSeconds);
   return {
@@ -120,7 +120,7 @@ function warningOf(text: string): string {
 
 function outletOf({ response, clock, limits }: Written): Outlet {
   const put = (chunk: string | Uint8Array): boolean => {
-    if (response.destroyed || response.writableEnded) throw gone('the client has gone');
+    if (response.destroyed || response.writableEnded) throw gone('the client disconnected');
     return response.write(chunk);
   };
   return {
@@ -129,8 +129,7 @@ function outletOf({ response, clock, limits }: Written): Outlet {
     },
     push(chunk) {
       put(chunk);
-      if (response.writableLength > limits.unreadBytes)
-        throw gone('the client does not read what it asked for');
+      if (response.writableLength > limits.unreadBytes) throw gone('the client is not reading the response');
     },
   };
 }
@@ -149,7 +148,7 @@ function drained(response: ServerResponse, clock: Clock, withinMs: number): Prom
     };
     const timer = clock.after(withinMs, () => {
       rest();
-      reject(gone('the client does not read what it asked for'));
+      reject(gone('the client is not reading the response'));
     });
     response.on('drain', done);
     response.on('close', done);

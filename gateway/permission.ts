@@ -19,5 +19,5 @@ export function checkPermission(who: Identity | undefined, method: string, path:
   if (!who) throw new TroupeError('UNAUTHORIZED', 'Unauthorized');
   if (isAdministrator(who) || OF_ONESELF.test(path)) return;
   const asked = `User "${who.name}" cannot ${method.toLowerCase()} path "${path}"`;
-  throw new TroupeError('FORBIDDEN', `forbidden: ${asked}: only the group ${ADMINISTRATORS} may`);
+  throw new TroupeError('FORBIDDEN', `forbidden: ${asked}: only the group ${ADMINISTRATORS} is allowed`);
 }

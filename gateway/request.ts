@@ -52,7 +52,8 @@ export function mediaTypeOf({ headers }: Pick<Asked, 'headers'>): string {
 
 async function bytesOf(request: IncomingMessage, most: number): Promise<Buffer> {
   const encoding = request.headers['content-encoding'] ?? 'identity';
-  if (encoding !== 'identity') throw new TroupeError('BAD_REQUEST', `a body cannot be read in ${encoding}`);
+  if (encoding !== 'identity')
+    throw new TroupeError('BAD_REQUEST', `unsupported content encoding ${encoding}`);
   const chunks: Buffer[] = [];
   let length = Number(request.headers['content-length'] ?? 0);
   if (length > most) throw tooLarge(most);
@@ -65,7 +66,7 @@ async function bytesOf(request: IncomingMessage, most: number): Promise<Buffer> 
     }
   } catch (error) {
     if (error instanceof TroupeError) throw error;
-    throw new TroupeError('BAD_REQUEST', 'the body of the request did not come whole', { cause: error });
+    throw new TroupeError('BAD_REQUEST', 'the request body is incomplete', { cause: error });
   }
   return Buffer.concat(chunks);
 }

@@ -93,7 +93,7 @@ function contextOf({ certificate, key, clientAuthority }: Tls) {
 function bound(server: Server, address: string, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => {
-      const why = cause.code === 'EADDRINUSE' ? 'somebody else listens there' : cause.message;
+      const why = cause.code === 'EADDRINUSE' ? 'address already in use' : cause.message;
       reject(new TroupeError('SETUP', `cannot listen on ${address}, port ${port}: ${why}`, { cause }));
     });
     server.listen({ host: address, port }, () => {

@@ -26,9 +26,9 @@ const configMap = struct(
   'ConfigMap',
   { apiVersion: meta(text, 'Always v1.'), kind: meta(text, 'Always ConfigMap.'), metadata: objectMeta },
   {
-    data: meta(map(text), 'Texts by key.'),
-    binaryData: meta(map(base64), 'Bytes by key, in base64; no key may be in data too.'),
-    immutable: meta(flag, 'True forbids every further change of the values.'),
+    data: meta(map(text), 'String values by key.'),
+    binaryData: meta(map(base64), 'Binary values by key, in base64; keys must not also appear in data.'),
+    immutable: meta(flag, 'If true, the values cannot be changed.'),
   },
 );
 
@@ -42,7 +42,7 @@ export const configMapKind: Kind = {
   categories: [],
   columns: CONFIG_MAP,
   status: 'none',
-  codec: meta(configMap, 'Settings that pods get as files or as variables.'),
+  codec: meta(configMap, 'Configuration that pods consume as files or environment variables.'),
   rules: checkConfigMap,
   updateRules: (before, after, findings) => checkImmutable(before, after, ['data', 'binaryData'], findings),
 };

@@ -40,7 +40,7 @@ export const ERRORS = {
     reason: 'Timeout',
     http: 504,
     retry: true,
-    about: 'no response in time; the ' + 'request may have been applied',
+    about: 'no response in time; the request may have been applied',
   },
   STALE_REVISION: {
     reason: 'Conflict',

@@ -35,15 +35,15 @@ export interface Kind {
   readonly warning?: string;
   /** Fields of `--field-selector`, besides metadata.name and metadata.namespace. */
   readonly selectableFields?: readonly string[];
-  /** What names of this kind must be; a DNS subdomain when absent. */
+  /** Validates names of this kind. Default: a DNS subdomain. */
   readonly nameErrors?: (name: string) => readonly string[];
-  /** Fills in what the user left out, in the object given: the caller's own copy, decoded. */
+  /** Sets defaults in place, in the caller's decoded copy. */
   readonly defaults?: (object: any) => any;
   /** Reports values that are not allowed. Runs on decoded objects with defaults. */
   readonly rules?: (object: any, findings: Findings) => void;
-  /** Paths whose values are quoted in no error, letter or note. */
+  /** Paths whose values never appear in errors, dead letters or Events. */
   readonly confidential?: readonly string[];
-  /** The object as it may be noted down; may be given what was not checked yet. For confidential kinds. */
+  /** Returns the object in a form that is safe to log; the input may be unvalidated. For confidential kinds. */
   readonly redact?: (object: KubeObject) => KubeObject;
   /** Reports changes that are not allowed. */
   readonly updateRules?: (before: any, after: any, findings: Findings) => void;

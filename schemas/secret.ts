@@ -37,12 +37,9 @@ const secret = struct(
   { apiVersion: meta(text, 'Always v1.'), kind: meta(text, 'Always Secret.'), metadata: objectMeta },
   {
     data: meta(map(base64), 'Values by key, in base64.'),
-    stringData: meta(
-      map(text),
-      'Values as texts, for writing only: stored in data, and before what is there.',
-    ),
-    type: meta(text, { description: 'What the values are for.', default: SECRET_TYPE.opaque }),
-    immutable: meta(flag, 'True forbids every further change of the values.'),
+    stringData: meta(map(text), 'Write-only string values; merged into data, overriding existing keys.'),
+    type: meta(text, { description: 'Type of the secret data.', default: SECRET_TYPE.opaque }),
+    immutable: meta(flag, 'If true, the values cannot be changed.'),
   },
 );
 
@@ -56,7 +53,7 @@ export const secretKind: Kind = {
   categories: [],
   columns: SECRET,
   status: 'none',
-  codec: meta(secret, 'Settings that are not for everybody to read, such as passwords.'),
+  codec: meta(secret, 'Sensitive data, such as passwords.'),
   selectableFields: ['type'],
   confidential: ['data', 'stringData', 'metadata.annotations'],
   redact,

@@ -1,25 +1,25 @@
 // Every bound of the kernel, in one place: name, unit, default and why. Specs and embedders may hand in others.
 
 export interface KernelLimits {
-  /** Shards of all identities. Written into the cluster record once; never changes in a cluster's life. */
+  /** Number of shards. Stored when the cluster is created and never changed. */
   readonly shards: number;
-  /** How often a host says that it lives. */
+  /** Interval between a host's heartbeats. */
   readonly heartbeatMs: number;
-  /** A host not heard of for so long has lost its shards to the others. */
+  /** Time without a heartbeat after which other hosts take over a host's shards. */
   readonly leaseMs: number;
-  /** A host that does not hear itself for so long stops its own activations: well before others take over. */
+  /** A host that misses its own heartbeats for this long stops its activations, well before others take over. */
   readonly selfFenceMs: number;
-  /** Bound on finishing what is under way for a shard that is handed over; the rest is asked for by its next holder. */
+  /** Time allowed to finish in-flight work during a shard handover; the next owner retries the rest. */
   readonly releaseMs: number;
-  /** Bound on one question to another actor, retries included. */
+  /** Timeout of a request to another actor, including retries. */
   readonly askMs: number;
-  /** What is kept of a client's patience for the way back of the answer. */
+  /** The part of a client's timeout reserved for delivering the response. */
   readonly answerMs: number;
-  /** Bound on one try of a question: short, so that a moved shard is found soon. */
+  /** Timeout of one attempt; short, so that a moved shard is found quickly. */
   readonly tryMs: number;
-  /** Times a message is decided anew after losing the compare-and-set, before its sender is told to ask again. */
+  /** Compare-and-set attempts for one message before its sender is told to retry. */
   readonly commitAttempts: number;
-  /** A read that has waited so long for the store is answered with what this host has seen, and says so. */
+  /** After waiting this long for the store, a read returns cached data with a warning. */
   readonly newestMs: number;
   /** Changes kept in memory per kind, for watches that resume and for paged lists. */
   readonly watchBacklog: number;
@@ -29,11 +29,11 @@ export interface KernelLimits {
   readonly futureRevisionMs: number;
   /** Bytes of request bodies that a host works on at once; further requests get 429. */
   readonly requestBytes: number;
-  /** Bound on asking nodes what they use, all together: less than a client waits before it asks again. */
+  /** Overall timeout for collecting usage from nodes; shorter than a client's retry interval. */
   readonly usageMs: number;
-  /** Nodes asked at a time. */
+  /** Number of nodes queried concurrently. */
   readonly usageAtOnce: number;
-  /** Kubernetes Events under way to the store; more are dropped and counted. */
+  /** Maximum Event writes in flight; further Events are dropped and counted. */
   readonly notesInFlight: number;
   /** How long a Kubernetes Event is kept. */
   readonly eventTtlMs: number;

@@ -27,7 +27,8 @@ export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router, 
     return scaleOf(present(decodeRecord(entry.value, entry.key).object, entry.revision), paths);
   }
   // What came while it was paused or cut off was asked of others, too, and may have been undone since.
-  if (!isHeard) throw new TroupeError('UNAVAILABLE', `host "${name}" was away: ask again`);
+  if (!isHeard)
+    throw new TroupeError('UNAVAILABLE', `host "${name}" was paused or disconnected: retry the request`);
   const { metadata = {}, spec } = checked(id, body as Asked);
   const { uid, resourceVersion } = metadata;
   const change = stepsOf(paths.specReplicasPath).reduceRight<any>(

@@ -60,7 +60,7 @@ function revoke(session: Session, directory: string, members: readonly Named[]):
     for (const member of members) {
       const { servers } = (await askSigner({ ...world, context }, 'revoke', member)) as RevokedAt;
       const told = servers.length === 1 ? 'the NATS server' : `${servers.length} NATS servers`;
-      session.print(`credential "${member.role}/${member.name}" revoked: told ${told}`);
+      session.print(`credential "${member.role}/${member.name}" revoked: notified ${told}`);
     }
   });
 }

@@ -25,10 +25,7 @@ const PROTOBUF = 'application/vnd.kubernetes.protobuf';
  */
 export function decodeBody(bytes: Uint8Array, contentType = 'application/json'): unknown {
   if (bytes.length > MAX_BODY_BYTES) {
-    throw new TroupeError(
-      'TOO_LARGE',
-      `the body has ${bytes.length} bytes; at most ${MAX_BODY_BYTES} are read`,
-    );
+    throw new TroupeError('TOO_LARGE', `the body has ${bytes.length} bytes; the limit is ${MAX_BODY_BYTES}`);
   }
   const value = reader(contentType)(bytes);
   if (isTooDeep(value)) throw refusal(`it is nested more than ${MAX_DEPTH} levels deep`);
@@ -68,11 +65,11 @@ function fromYaml(bytes: Uint8Array): unknown {
     }
   }
   if (bytes.length > MAX_YAML_BYTES) {
-    const message = `the body has ${bytes.length} bytes of YAML; at most ${MAX_YAML_BYTES} are read, or JSON`;
+    const message = `the body has ${bytes.length} bytes of YAML; the limit is ${MAX_YAML_BYTES}, so use JSON`;
     throw new TroupeError('TOO_LARGE', message);
   }
   const manifests = orThrow(parseManifests(text, 'the body'));
-  if (manifests.length !== 1) throw refusal(`one object was expected, and there are ${manifests.length}`);
+  if (manifests.length !== 1) throw refusal(`expected one object, found ${manifests.length}`);
   return manifests[0]!.value;
 }
 

@@ -56,8 +56,7 @@ function read(bytes: Buffer, name: string, messages: Messages): Values {
     const tag = reader.uint32();
     const number = tag >>> 3;
     const field = messages.get(name)!.get(number);
-    if (field === undefined)
-      throw refusal(`${name} has no field ${number} that is known here; JSON is taken`);
+    if (field === undefined) throw refusal(`${name} has an unknown field ${number}; send JSON instead`);
     if (!field.many && seen.has(number)) throw refusal(`${name}.${field.name} is given twice`);
     seen.add(number);
     put(values, field, contentAt(reader, tag & 7, field, messages, name));
@@ -129,7 +128,7 @@ function entryOf(bytes: Buffer, type: string, messages: Messages, path: string):
   while (reader.pos < reader.len) {
     const tag = reader.uint32();
     const part = (tag & 7) === LENGTH_DELIMITED ? (reader.bytes() as Buffer) : undefined;
-    if (part === undefined || tag >>> 3 > 2) throw refusal(`${path} is no map`);
+    if (part === undefined || tag >>> 3 > 2) throw refusal(`${path} is not a map`);
     if (tag >>> 3 === 1) key = part;
     else value = part;
   }

@@ -23,6 +23,6 @@ export const WORDS: Readonly<Record<string, (values: Values) => unknown>> = {
 
 function millisecondsOf(seconds: number): number {
   if (seconds < YEARS.from || seconds >= YEARS.to)
-    throw new RangeError('a time is beyond the years 1 to 9999');
+    throw new RangeError('a timestamp is outside the years 1 to 9999');
   return seconds * 1_000;
 }

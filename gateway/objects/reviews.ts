@@ -6,7 +6,7 @@ import { ADMINISTRATORS, isAdministrator } from '../permission.ts';
 import type { Asked } from '../request.ts';
 
 const EVERYTHING = ['*'];
-const WHY = `only the group ${ADMINISTRATORS} may`;
+const WHY = `only the group ${ADMINISTRATORS} is allowed`;
 
 /** What each kind of review answers, by the name of its resource. */
 const STATUS: Readonly<Record<string, (who: Identity) => object>> = {

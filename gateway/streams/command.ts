@@ -61,7 +61,7 @@ export async function joinCommand(
   signal: AbortSignal,
 ): Promise<void> {
   // Whoever still listens then was not the one who left.
-  const stopped = new TroupeError('UNAVAILABLE', 'the server is stopping, and the stream ends with it');
+  const stopped = new TroupeError('UNAVAILABLE', 'the stream was closed because the server is shutting down');
   // What fails in these ends the command's stream, which is told below.
   pumpInput(remote, caller, wanted).catch(() => {});
   pumpSizes(remote, caller).catch(() => {});

@@ -30,7 +30,7 @@ export class Upgrade {
   toWebSocket(protocol: string): Promise<WebSocket> {
     const { request, socket, head } = this;
     return new Promise((resolve, reject) => {
-      const leave = () => reject(new TroupeError('UNAVAILABLE', 'the client has gone'));
+      const leave = () => reject(new TroupeError('UNAVAILABLE', 'the client disconnected'));
       if (socket.destroyed) leave();
       socket.once('close', leave);
       const server = new WebSocketServer(WEB_SOCKETS);

@@ -51,5 +51,5 @@ export function wayOf(request: IncomingMessage, verb: string): Way {
 function checkOrigin({ headers }: IncomingMessage): void {
   const { origin, host } = headers;
   if (origin === undefined || (URL.canParse(origin) && new URL(origin).host === host)) return;
-  throw new TroupeError('FORBIDDEN', 'streams are not opened for pages of other sites');
+  throw new TroupeError('FORBIDDEN', 'cross-origin stream requests are not allowed');
 }

@@ -49,10 +49,10 @@ import { watchObjects } from './watching.ts';
 const WATCH_OPTIONS = ['namespace', 'labelSelector', 'fieldSelector', 'resourceVersion', 'signal'];
 
 /**
- * A client of one cluster. Requests that get no answer are repeated with the same identity, so that they are
- * carried out once, until `requestTimeoutMs` has passed. All errors are {@link TroupeError}s: `NOT_FOUND`,
- * `ALREADY_EXISTS`, `CONFLICT`, `INVALID`, … as the cluster answers; `UNAVAILABLE` when no host does,
- * `TIMEOUT` when the outcome is not known.
+ * A client of one cluster. Unanswered requests are retried until `requestTimeoutMs` has passed, with the same
+ * request ID, so that each is applied only once. All errors are {@link TroupeError}s: `NOT_FOUND`,
+ * `ALREADY_EXISTS`, `CONFLICT`, `INVALID`, … from the cluster; `UNAVAILABLE` if no host responds; `TIMEOUT` if
+ * the outcome is unknown.
  *
  * @example
  * await using client = clientOf({ bus, clock: systemClock(), random: systemRandom(), cluster: 'dev' });
@@ -63,7 +63,7 @@ const WATCH_OPTIONS = ['namespace', 'labelSelector', 'fieldSelector', 'resourceV
 export class Client implements AsyncDisposable {
   readonly cluster: string;
   readonly clock: Clock;
-  /** The same without its comforts, for programs that translate it into another protocol. */
+  /** The low-level API, for programs that translate it into another protocol. */
   readonly door: Door;
   /** The kinds that the cluster serves, custom ones included. */
   readonly kinds: Discovery;
@@ -85,15 +85,15 @@ export class Client implements AsyncDisposable {
     this.door = new Door(this.#requester);
   }
 
-  /** Stores a new object and answers it as stored. Errors: `ALREADY_EXISTS`, `INVALID`. */
+  /** Creates an object and returns it as stored. Errors: `ALREADY_EXISTS`, `INVALID`. */
   async create(object: KubeObject, options: WriteOptions = {}): Promise<KubeObject> {
     return (await this.#write('create', object, options)).object;
   }
 
   /**
-   * States what is desired: creates what is missing, changes what differs. Takes YAML or JSON text with any
-   * number of documents, an object, or objects; answers one {@link Applied} for each, in order. Stops at the
-   * first error; what was applied before stays. Errors: `BAD_REQUEST`, `INVALID`, `CONFLICT`.
+   * Creates or updates objects. Accepts multi-document YAML or JSON text, an object or a list of objects, and
+   * returns one {@link Applied} for each, in order. Stops at the first error without rolling back. Errors:
+   * `BAD_REQUEST`, `INVALID`, `CONFLICT`.
    */
   async apply(
     desired: string | KubeObject | readonly KubeObject[],
@@ -104,20 +104,20 @@ export class Client implements AsyncDisposable {
     return applied;
   }
 
-  /** Puts `object` in the place of the stored one; with a resourceVersion only when it is still that. */
+  /** Replaces the stored object. If `object` has a resourceVersion, it must match the stored one. */
   async replace(object: KubeObject, options: WriteOptions = {}): Promise<KubeObject> {
     return (await this.#write('replace', object, options)).object;
   }
 
-  /** Changes parts of an object by a JSON merge patch (RFC 7386): null removes a field. */
+  /** Applies a JSON merge patch (RFC 7386); null removes a field. */
   async patch(kind: string, name: string, patch: object, options: PatchOptions = {}): Promise<KubeObject> {
     const id = targetOf(await this.kinds.named(kind), name);
     return (await ask(this.#requester, { verb: 'patch', id, body: patch, options })).value as KubeObject;
   }
 
   /**
-   * Asks an object to end; a pod does so in good order, and the answer shows its deletionTimestamp. An object
-   * that is gone at once is answered by a `Status` of kind Success. Errors: `NOT_FOUND`, `CONFLICT`.
+   * Deletes an object. A pod terminates gracefully and is returned with its deletionTimestamp. For an object
+   * that is removed immediately, the result is a Success `Status`. Errors: `NOT_FOUND`, `CONFLICT`.
    */
   async delete(kind: string, name: string, options: DeleteOptions = {}): Promise<KubeObject> {
     const id = targetOf(await this.kinds.named(kind), name);
@@ -134,8 +134,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Asks a pod to leave, unless that would violate its disruption budget. Errors: `NOT_FOUND`, `CONFLICT`,
-   * `TOO_MANY_REQUESTS` when the budget refuses: later it may not.
+   * Evicts a pod. Errors: `NOT_FOUND`, `CONFLICT`, and `TOO_MANY_REQUESTS` if the eviction would violate a
+   * disruption budget; a later retry may succeed.
    */
   async evict(name: string, options: EvictOptions = {}): Promise<void> {
     const id = targetOf(kindNamed('pods'), name);
@@ -154,18 +154,18 @@ export class Client implements AsyncDisposable {
     }
   }
 
-  /** How many pods something with replicas has and is to have; with `replicas`, after it was told so. */
+  /** Returns the current and desired replicas of a workload. With `replicas`, scales it first. */
   async scale(kind: string, name: string, replicas?: number, options: ScaleOptions = {}): Promise<Scale> {
     return scaleOf(this.#requester, targetOf(await this.kinds.named(kind), name), replicas, options);
   }
 
-  /** One object. `name` is `default/web`, or `web` in the namespace default. Errors: `NOT_FOUND`. */
+  /** Gets one object. `name` is `default/web`, or `web` in the default namespace. Errors: `NOT_FOUND`. */
   async get(kind: string, name: string, options: { resourceVersion?: string } = {}): Promise<KubeObject> {
     const id = targetOf(await this.kinds.named(kind), name);
     return (await ask(this.#requester, { verb: 'get', id, options })).value as KubeObject;
   }
 
-  /** All objects of a kind, or of a namespace, as of one revision. Errors: `GONE` when that has expired. */
+  /** Lists the objects of a kind at one revision. Errors: `GONE` if that revision has expired. */
   async list(kind: string, options: ListOptions & PageOptions = {}): Promise<ObjectList> {
     const { namespace, signal, ...rest } = options;
     return (
@@ -174,8 +174,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * What there is, then a BOOKMARK, then every change, each once, until the iteration is left or `signal` is
-   * aborted. Goes on over broken connections and lost hosts. Errors: `UNAVAILABLE` when no host serves for
+   * Yields the existing objects, a BOOKMARK, and then every change once, until the loop exits or `signal` is
+   * aborted. Resumes after lost connections and hosts. Errors: `UNAVAILABLE` if no host responds for
    * `requestTimeoutMs`.
    */
   watch(kind: string, options: WatchOptions = {}): AsyncIterable<WatchEvent> {
@@ -187,14 +187,14 @@ export class Client implements AsyncDisposable {
     yield* watchObjects(this.#requester, collectionOf(await this.kinds.named(kind), namespace), criteria);
   }
 
-  /** What a container has written, as bytes in the order they came. `name` as in {@link Client.get}. */
+  /** Streams a container's log as bytes. `name` is as in {@link Client.get}. */
   logs(name: string, options: LogOptions = {}): AsyncIterable<Uint8Array> {
     return this.#streams.logs(targetOf(kindNamed('pods'), name), options);
   }
 
   /**
-   * Runs a command in a container of a running pod; resolves when it is on its way. Errors: `NOT_FOUND`,
-   * `BAD_REQUEST`, `UNAVAILABLE`, `TIMEOUT`; later `STREAM_BROKEN` when the node does not answer any more.
+   * Runs a command in a container of a running pod; resolves when its stream is open. Errors: `NOT_FOUND`,
+   * `BAD_REQUEST`, `UNAVAILABLE`, `TIMEOUT`; later `STREAM_BROKEN` if the node stops responding.
    *
    * @example
    * await using wc = await client.exec('default/web', ['wc', '-c'], { stdin: true });
@@ -210,8 +210,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Joins the streams of a running container. Its input can be written when its spec has `stdin: true`. `exit`
-   * resolves to 0 when the container ends: its exit code is in the pod's status.
+   * Attaches to a running container. Its stdin is writable if its spec has `stdin: true`. `exit` resolves to 0
+   * when the container terminates; the real exit code is in the pod's status.
    */
   async attach(name: string, options: ExecOptions = {}): Promise<RemoteProcess> {
     const { signal, container, ...body } = options;
@@ -222,7 +222,7 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Connects to a port of a pod, as if from inside it. A refusal is the error of reading.
+   * Connects to a port from inside a pod. If the connection is refused, reading from it throws.
    *
    * @example
    * await using connection = await client.portForward('default/web', 80);
@@ -235,21 +235,21 @@ export class Client implements AsyncDisposable {
     return new RemoteConnection(await this.#streams.open('portforward', id, { port }, options.signal));
   }
 
-  /** Why a pod is where it is, or nowhere: every node's verdict. Errors: `NOT_FOUND`. */
+  /** Explains the scheduling of a pod, with the result for every node. Errors: `NOT_FOUND`. */
   async why(name: string): Promise<PlacementReport> {
     const id = targetOf(kindNamed('pods'), name);
     return (await ask(this.#requester, { verb: 'why', id })).value as PlacementReport;
   }
 
-  /** Bytes that the volume of a claim holds now; undefined when no pod has it. Errors: `NOT_FOUND`. */
+  /** Returns the bytes used on a claim's volume; undefined if no pod mounts it. Errors: `NOT_FOUND`. */
   async measure(claim: string): Promise<number | undefined> {
     const id = targetOf(kindNamed('persistentvolumeclaims'), claim);
     return ((await ask(this.#requester, { verb: 'measure', id })).value as { usedBytes?: number }).usedBytes;
   }
 
   /**
-   * What pods or nodes use now, as `metrics.k8s.io/v1beta1` lists; with `name` of that one alone. Only what runs and
-   * is known is in it; nodes that do not answer are told as warnings. Errors: `NOT_FOUND`.
+   * Returns the current usage of pods or nodes as a `metrics.k8s.io/v1beta1` list; `name` selects one. Only
+   * running objects with metrics are listed. Unresponsive nodes produce warnings. Errors: `NOT_FOUND`.
    */
   async usage(kind: 'pods' | 'nodes', options: UsageOptions = {}): Promise<MetricsList> {
     const { namespace, name, ...selectors } = options;
@@ -262,8 +262,8 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * News of the cluster from now on. `filter` is a key with `*` and `>` as in NATS: `pods.default.*`,
-   * `nodes.>`. Facts may be lost with the connection: whoever needs certainty reads the object.
+   * Subscribes to the cluster's facts. `filter` is an object key with NATS wildcards: `pods.default.*`,
+   * `nodes.>`. Facts can be lost while disconnected, so read the object for its authoritative state.
    */
   facts(filter = '>'): AsyncIterableIterator<Fact> & AsyncDisposable {
     const { bus, subjects } = this.#requester;
@@ -274,7 +274,7 @@ export class Client implements AsyncDisposable {
     return stream;
   }
 
-  /** A pod by name, `default/web` or `web`. It need not exist. */
+  /** Returns a handle for a pod, `default/web` or `web`. The pod need not exist. */
   pod(name: string): PodRef {
     return new PodRef(this, targetOf(kindNamed('pods'), name));
   }
@@ -287,7 +287,7 @@ export class Client implements AsyncDisposable {
     return new ActorRef(this, kind, targetOf(kind, name));
   }
 
-  /** Ends its streams and open requests. The bus belongs to whoever made it. */
+  /** Closes the client's streams and pending requests. A bus that the caller supplied stays open. */
   async close(): Promise<void> {
     this.#closing.abort();
     for (const stream of this.#facts) stream.close();

@@ -34,7 +34,7 @@ export class Door {
     this.#requester = requester;
   }
 
-  /** Repeated while nobody answers, as all requests are. Errors: what the cluster answers. */
+  /** Sends a request, retrying while no host responds. Throws the error that the cluster returns. */
   ask(
     verb: string,
     id: ActorId,
@@ -73,8 +73,9 @@ export class Door {
   }
 
   /**
-   * Every change after the revision, and BOOKMARKs, until `signal` is aborted. Goes on over lost hosts. Errors: `GONE`
-   * when what came in between is no longer kept, `UNAVAILABLE` when no host serves for the time of a request.
+   * Yields every change after the revision, and BOOKMARKs, until `signal` is aborted. Resumes after lost hosts.
+   * Errors: `GONE` if the changes are no longer retained, `UNAVAILABLE` if no host responds within the request
+   * timeout.
    */
   async *changes(id: ActorId, criteria: ChangesCriteria): AsyncGenerator<WatchEvent> {
     const { clock, random, signal, requestTimeoutMs } = this.#requester;

@@ -64,7 +64,10 @@ export class FactStream implements AsyncIterableIterator<Fact>, AsyncDisposable 
     if (this.#closed || this.#failure) return;
     const fact = factOf(message);
     if (fact && !this.#waiting.push(fact, message.data.length)) {
-      this.#failure = new TroupeError('TOO_MANY_REQUESTS', 'facts come faster than they are read');
+      this.#failure = new TroupeError(
+        'TOO_MANY_REQUESTS',
+        'slow consumer: facts arrive faster than they are read',
+      );
     }
     this.#wake?.();
   }

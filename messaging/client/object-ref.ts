@@ -30,8 +30,8 @@ export class ObjectRef<T extends KubeObject<any, any>> {
   }
 
   /**
-   * The object as soon as `predicate` is true of it; at once when it is already. Survives lost hosts and
-   * restarted servers. Errors: `TIMEOUT`, which says the phase, what was expected and what was last seen.
+   * Resolves with the object as soon as `predicate` is true. Survives lost hosts and server restarts. Errors:
+   * `TIMEOUT`, with the phase, the expected condition and the last observed state.
    */
   async until(predicate: (object: T) => boolean, options: UntilOptions = {}): Promise<T> {
     const expected = options.expected ?? sourceOf(predicate);
@@ -39,7 +39,7 @@ export class ObjectRef<T extends KubeObject<any, any>> {
     return found!;
   }
 
-  /** Resolves when the object is gone, or another of the same name has taken its place. `uid`: the one meant. */
+  /** Resolves when the object is deleted or replaced by another of the same name. `uid` selects the instance. */
   async untilGone(options: UntilOptions & { readonly uid?: string } = {}): Promise<void> {
     const { uid, expected = 'deleted' } = options;
     await this.#wait(
@@ -89,7 +89,7 @@ export class ObjectRef<T extends KubeObject<any, any>> {
       timer.cancel();
       signal?.removeEventListener('abort', end);
     }
-    const why = signal?.aborted ? 'the wait was ended' : `not within ${withinMs} ms`;
+    const why = signal?.aborted ? 'the wait was aborted' : `timed out after ${withinMs} ms`;
     throw new TroupeError('TIMEOUT', `${why}: ${this.#waited(object, synced, expected)}`);
   }
 
@@ -99,7 +99,7 @@ export class ObjectRef<T extends KubeObject<any, any>> {
   }
 
   #waited(object: T | undefined, synced: boolean, expected: string): string {
-    const absent = synced ? `there is no such ${this.#singular}` : 'nothing was heard of the cluster';
+    const absent = synced ? `there is no such ${this.#singular}` : 'no response from the cluster';
     const actual = object ? this.summary(object) : absent;
     const phase = object?.status?.phase ?? 'none';
     return `${this.#singular} ${this.path}: phase ${phase}; expected ${expected}; actual: ${actual}`;

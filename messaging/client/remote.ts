@@ -6,22 +6,22 @@ import type { ExecOptions } from './types.ts';
 
 const encoder = new TextEncoder();
 
-/** The way into a command. */
+/** The standard input of a command. */
 export interface RemoteInput {
-  /** Resolves when the window has taken all. What a command that has ended does not read is dropped. */
+  /** Resolves when the flow-control window has accepted all the data. Input after the command exits is dropped. */
   write(bytes: Uint8Array | string): Promise<void>;
-  /** Nothing more comes: the command reads the end of its input. Its output goes on. */
+  /** Sends EOF to the command. Its output stays open. */
   end(): Promise<void>;
 }
 
-/** A command that runs in a container, or a container that is attached to. */
+/** A command running in a container, or an attached container. */
 export class RemoteProcess implements AsyncDisposable {
   readonly stdin: RemoteInput;
-  /** Can be read once. Errors: why the stream ended badly. */
+  /** Can be read once. Throws if the stream fails. */
   readonly stdout: AsyncIterable<Uint8Array>;
   /** Empty with a terminal. */
   readonly stderr: AsyncIterable<Uint8Array>;
-  /** The exit code, once all output has been read. Errors: why it is not known. */
+  /** The exit code, once all output has been read. Rejects if the code cannot be determined. */
   readonly exit: Promise<number>;
   readonly #stream: ByteStream;
 
@@ -41,7 +41,7 @@ export class RemoteProcess implements AsyncDisposable {
     };
   }
 
-  /** Tells the size of the terminal. */
+  /** Sets the size of the terminal. */
   async resize(size: { readonly columns: number; readonly rows: number }): Promise<void> {
     await this.#stream.write(
       'resize',
@@ -49,7 +49,7 @@ export class RemoteProcess implements AsyncDisposable {
     );
   }
 
-  /** Lets go. A command ends with it; a container that was attached to goes on. */
+  /** Closes the stream. A command is terminated; an attached container keeps running. */
   async close(): Promise<void> {
     this.#stream.leave();
   }
@@ -59,7 +59,7 @@ export class RemoteProcess implements AsyncDisposable {
   }
 }
 
-/** A connection into a pod: write to it, iterate over what it says. */
+/** A connection to a port of a pod. Write to send; iterate to receive. */
 export class RemoteConnection implements AsyncDisposable, AsyncIterable<Uint8Array> {
   readonly #stream: ByteStream;
 
@@ -68,7 +68,7 @@ export class RemoteConnection implements AsyncDisposable, AsyncIterable<Uint8Arr
     this.#stream = stream;
   }
 
-  /** Resolves when the window has taken all. */
+  /** Resolves when the flow-control window has accepted all the data. */
   write(bytes: Uint8Array | string): Promise<void> {
     return this.#stream.write('data', bytesOf(bytes));
   }
@@ -78,7 +78,7 @@ export class RemoteConnection implements AsyncDisposable, AsyncIterable<Uint8Arr
     return this.#stream.closeChannel('data');
   }
 
-  /** Can be iterated once. Errors: why the connection ended badly, such as that nobody listens on the port. */
+  /** Can be iterated once. Throws if the connection fails, for example if the port is closed. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     yield* this.#stream.read('data');
     await this.#stream.done;
@@ -97,7 +97,7 @@ export class RemoteConnection implements AsyncDisposable, AsyncIterable<Uint8Arr
 function exitCodeOf(result: unknown): number {
   const code = (result as { exitCode?: unknown } | undefined)?.exitCode;
   if (typeof code === 'number') return code;
-  throw new TroupeError('STREAM_BROKEN', 'the stream was left before the command ended');
+  throw new TroupeError('STREAM_BROKEN', 'the stream was closed before the command exited');
 }
 
 function bytesOf(bytes: Uint8Array | string): Uint8Array {

@@ -5,63 +5,63 @@ import type { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Bus, Clock, Random } from '../ports.ts';
 
-/** What a {@link Client} is made of. */
+/** Options of a {@link Client}. */
 export interface ClientOptions {
   readonly bus: Bus;
   readonly clock: Clock;
   readonly random: Random;
   /** Name of the cluster, as in its subjects. */
   readonly cluster: string;
-  /** Bound on one request with all its repetitions. Default 30,000. */
+  /** Timeout of one request, including retries. Default 30,000. */
   readonly requestTimeoutMs?: number;
-  /** Told of each warning about an accepted request, such as an unknown field. */
+  /** Called for each warning about an accepted request, such as an unknown field. */
   readonly onWarning?: (warning: string) => void;
-  /** Told of each attempt that failed and will be repeated. */
+  /** Called for each failed attempt that will be retried. */
   readonly onRepeat?: (reason: TroupeError) => void;
 }
 
-/** How unknown fields are taken: refused, accepted with a warning, accepted silently. */
+/** How unknown fields are handled: rejected, accepted with a warning or accepted silently. */
 export type FieldValidation = 'Strict' | 'Warn' | 'Ignore';
 
 export interface WriteOptions {
-  /** Namespace of objects that name none. Default `default`. */
+  /** Namespace for objects that specify none. Default `default`. */
   readonly namespace?: string;
   /** Default `Warn`. */
   readonly fieldValidation?: FieldValidation;
-  /** True checks and answers, and stores nothing. */
+  /** If true, validates the request and returns the result without storing it. */
   readonly dryRun?: boolean;
 }
 
 export interface PatchOptions {
   readonly dryRun?: boolean;
-  /** Refuse with CONFLICT when the object has changed since this revision. */
+  /** Fail with CONFLICT if the object has changed since this revision. */
   readonly resourceVersion?: string;
-  /** The patch is for the status alone: of a Pod, for conditions that its node does not set. */
+  /** Patch only the status. For a Pod, only conditions that its node does not set. */
   readonly subresource?: 'status';
 }
 
 export interface DeleteOptions {
-  /** True checks and answers, and deletes nothing. */
+  /** If true, validates the request without deleting anything. */
   readonly dryRun?: boolean;
-  /** Seconds the object has to end in good order; 0 ends it at once. */
+  /** Seconds allowed for graceful termination; 0 deletes immediately. */
   readonly gracePeriodSeconds?: number;
   readonly propagationPolicy?: 'Background' | 'Foreground' | 'Orphan';
-  /** Refuse with CONFLICT when the object is not this one any more. */
+  /** Fail with CONFLICT if the stored object does not match. */
   readonly preconditions?: { readonly uid?: string; readonly resourceVersion?: string };
 }
 
 export interface EvictOptions extends Pick<DeleteOptions, 'gracePeriodSeconds' | 'preconditions'> {
-  /** Only tells whether it would be granted. */
+  /** Only checks whether the eviction would be allowed. */
   readonly dryRun?: boolean;
 }
 
-/** How many pods something has and is to have, whatever its kind. */
+/** The current and desired replicas of a workload. */
 export type Scale = KubeObject<{ replicas: number }, { replicas: number; selector: string }>;
 
 export interface ScaleOptions {
-  /** True checks and answers, and changes nothing. */
+  /** If true, validates the request without changing anything. */
   readonly dryRun?: boolean;
-  /** Refuse with CONFLICT when the object has changed since this revision. */
+  /** Fail with CONFLICT if the object has changed since this revision. */
   readonly resourceVersion?: string;
 }
 
@@ -89,14 +89,14 @@ export interface PageOptions {
 export interface UsageOptions {
   /** Default: all namespaces. */
   readonly namespace?: string;
-  /** Of this one alone: `default/web`. */
+  /** Selects one object, such as `default/web`. */
   readonly name?: string;
   /** As in `-l`. */
   readonly labelSelector?: string;
 }
 
 export interface WatchOptions extends ListOptions {
-  /** Begin after this revision, without what is there already. */
+  /** Start after this revision, without the initial objects. */
   readonly resourceVersion?: string;
   readonly signal?: AbortSignal;
 }
@@ -104,37 +104,37 @@ export interface WatchOptions extends ListOptions {
 export interface LogOptions {
   /** Default: the pod's default container, else its first. */
   readonly container?: string;
-  /** True goes on with what is written from now on. */
+  /** If true, keeps streaming new output. */
   readonly follow?: boolean;
-  /** True reads the container's former run. */
+  /** If true, reads the log of the previous container instance. */
   readonly previous?: boolean;
-  /** True puts the time in front of each line. */
+  /** If true, prefixes each line with a timestamp. */
   readonly timestamps?: boolean;
   readonly tailLines?: number;
   readonly sinceSeconds?: number;
   /** RFC 3339. */
   readonly sinceTime?: string;
   readonly limitBytes?: number;
-  /** Told as soon as the log is being read, also while there is nothing in it. */
+  /** Called when the log is opened, even if it is empty. */
   readonly onOpen?: () => void;
   readonly signal?: AbortSignal;
 }
 
 export interface StreamOptions {
-  /** Leaves the stream. */
+  /** Aborts the stream. */
   readonly signal?: AbortSignal;
 }
 
 export interface ExecOptions extends StreamOptions {
   /** Default: the pod's default container, else its first. */
   readonly container?: string;
-  /** True: there is an input to write to. Otherwise it is empty. */
+  /** If true, stdin is writable. Otherwise it is empty. */
   readonly stdin?: boolean;
-  /** True: a terminal; all output is then in `stdout`. */
+  /** If true, allocates a terminal; all output then goes to `stdout`. */
   readonly tty?: boolean;
 }
 
-/** What a list answers. */
+/** The result of a list request. */
 export interface ObjectList<T extends KubeObject = KubeObject> {
   readonly apiVersion: string;
   readonly kind: string;
@@ -143,13 +143,13 @@ export interface ObjectList<T extends KubeObject = KubeObject> {
   readonly items: T[];
 }
 
-/** A change seen by a watch. A BOOKMARK only carries the revision up to which all has been seen. */
+/** A watch event. A BOOKMARK carries only the revision that the watch has reached. */
 export interface WatchEvent<T extends KubeObject = KubeObject> {
   readonly type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK';
   readonly object: T;
 }
 
-/** What an apply did with one object. */
+/** The result of applying one object. */
 export interface Applied {
   readonly object: KubeObject;
   readonly result: 'created' | 'configured' | 'unchanged';
@@ -157,9 +157,9 @@ export interface Applied {
 }
 
 export interface UntilOptions {
-  /** Bound on the wait. Default 60,000. */
+  /** Timeout. Default 60,000. */
   readonly withinMs?: number;
-  /** What is waited for, in words, for the time-out's message. Default: the predicate's source. */
+  /** Describes the condition in the timeout message. Default: the predicate's source. */
   readonly expected?: string;
   readonly signal?: AbortSignal;
 }

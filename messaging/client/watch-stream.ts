@@ -70,5 +70,5 @@ function eventOf(value: unknown): WatchEvent {
   if (typeof event?.type === 'string' && typeof event.object?.metadata === 'object') {
     return event as WatchEvent;
   }
-  throw new TroupeError('INTERNAL', 'a watch sent something that is no event');
+  throw new TroupeError('INTERNAL', 'the watch received an invalid event');
 }

@@ -93,7 +93,7 @@ class Watch {
       const isEnd = object.metadata.annotations?.[INITIAL_END] === 'true';
       // Hosts send the end of what is there before any other bookmark: it was lost, and what came before it may be.
       if (this.#isBeginning && !isEnd)
-        throw new TroupeError('TIMEOUT', 'the beginning of the watch was lost');
+        throw new TroupeError('TIMEOUT', 'the initial events of the watch were lost');
       this.#isBeginning = false;
       this.#after = object.metadata.resourceVersion ?? this.#after;
       if (isEnd) yield* this.#vanished();

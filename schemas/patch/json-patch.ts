@@ -30,12 +30,12 @@ const DONE = {
   },
   move(holder: Holder, { path, from }: Operation) {
     const isInside = path.length > from.length && from.every((part, index) => part === path[index]);
-    if (isInside) throw misfit(path, 'is inside what is moved');
+    if (isInside) throw misfit(path, 'is inside the value being moved');
     add(holder, path, remove(holder, from));
   },
   copy: (holder: Holder, { path, from }: Operation) => add(holder, path, structuredClone(at(holder, from))),
   test(holder: Holder, { path, value }: Operation) {
-    if (!sameJson(at(holder, path), value)) throw misfit(path, 'has not the value that is tested for');
+    if (!sameJson(at(holder, path), value)) throw misfit(path, 'does not match the tested value');
   },
 } as const;
 
@@ -45,9 +45,10 @@ const DONE = {
  * Errors: `BAD_REQUEST` for what is no JSON patch, `INVALID` when an operation does not fit, `TOO_LARGE`.
  */
 export function jsonPatch(document: unknown, patch: unknown): unknown {
-  if (!Array.isArray(patch)) throw new TroupeError('BAD_REQUEST', 'a JSON patch is a list of operations');
+  if (!Array.isArray(patch))
+    throw new TroupeError('BAD_REQUEST', 'a JSON patch must be a list of operations');
   if (patch.length > MAX_OPERATIONS) {
-    const message = `the patch has ${patch.length} operations; at most ${MAX_OPERATIONS} are done`;
+    const message = `the patch has ${patch.length} operations; the limit is ${MAX_OPERATIONS}`;
     throw new TroupeError('TOO_LARGE', message);
   }
   const holder: Holder = { document: structuredClone(document) };
@@ -67,7 +68,7 @@ function operationOf(given: unknown): Operation {
   if (typeof op !== 'string' || !Object.hasOwn(DONE, op)) {
     throw new TroupeError(
       'BAD_REQUEST',
-      `a JSON patch has no operation ${JSON.stringify(op) ?? 'without "op"'}`,
+      `invalid JSON patch operation ${JSON.stringify(op) ?? 'without "op"'}`,
     );
   }
   if (['add', 'replace', 'test'].includes(op) && value === undefined) {
@@ -80,13 +81,13 @@ function operationOf(given: unknown): Operation {
 /** Of a JSON pointer, RFC 6901: `/metadata/labels/a~1b`. */
 function pathOf(pointer: unknown): Path {
   if (typeof pointer !== 'string' || (pointer !== '' && !pointer.startsWith('/'))) {
-    throw new TroupeError('BAD_REQUEST', `no path of a JSON patch: ${JSON.stringify(pointer)}`);
+    throw new TroupeError('BAD_REQUEST', `invalid JSON patch path: ${JSON.stringify(pointer)}`);
   }
   const parts = pointer.split('/').slice(1);
   if (parts.includes('__proto__'))
-    throw new TroupeError('BAD_REQUEST', 'the patch names the key "__proto__"');
+    throw new TroupeError('BAD_REQUEST', 'the patch contains the key "__proto__"');
   if (parts.length > MAX_DEPTH) {
-    throw new TroupeError('BAD_REQUEST', `the patch names a place more than ${MAX_DEPTH} levels deep`);
+    throw new TroupeError('BAD_REQUEST', `the patch has a path more than ${MAX_DEPTH} levels deep`);
   }
   return ['document', ...parts.map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'))];
 }
@@ -100,14 +101,14 @@ function at(holder: Holder, path: Path): unknown {
 function placeOf(holder: Holder, path: Path): [Record<string | number, unknown>, string | number] {
   const parent = parentOf(holder, path);
   const key = Array.isArray(parent) ? indexOf(parent, path, parent.length - 1) : path.at(-1)!;
-  if (!Object.hasOwn(parent, key)) throw misfit(path, 'is not there');
+  if (!Object.hasOwn(parent, key)) throw misfit(path, 'does not exist');
   return [parent as Record<string | number, unknown>, key];
 }
 
 function parentOf(holder: Holder, path: Path): Record<string, unknown> | unknown[] {
   const parent = path.length === 1 ? holder : at(holder, path.slice(0, -1));
   if (isPlainObject(parent) || Array.isArray(parent)) return parent;
-  throw misfit(path, 'is not there');
+  throw misfit(path, 'does not exist');
 }
 
 function add(holder: Holder, path: Path, value: unknown): void {
@@ -129,10 +130,10 @@ function indexOf(list: readonly unknown[], path: Path, last: number): number {
   const key = path.at(-1)!;
   const index = /^(0|[1-9]\d{0,8})$/.test(key) ? Number(key) : -1;
   if (index >= 0 && index <= last) return index;
-  throw misfit(path, `is no place in a list of ${list.length}`);
+  throw misfit(path, `is not a valid index in a list of ${list.length}`);
 }
 
 function misfit(path: Path, why: string): TroupeError {
   const pointer = path.slice(1).map((part) => `/${part.replaceAll('~', '~0').replaceAll('/', '~1')}`);
-  return new TroupeError('INVALID', `the patch does not fit the object: "${pointer.join('')}" ${why}`);
+  return new TroupeError('INVALID', `the patch cannot be applied: "${pointer.join('')}" ${why}`);
 }

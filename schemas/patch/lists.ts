@@ -23,7 +23,7 @@ export function keyOf(item: Item, mergeKey: string | undefined, path: string): u
   if (mergeKey === undefined) return item;
   const key = isPlainObject(item) ? item[mergeKey] : undefined;
   if (key !== undefined) return key;
-  throw new TroupeError('BAD_REQUEST', `the patch cannot be done: an item of ${path} has no ${mergeKey}`);
+  throw new TroupeError('BAD_REQUEST', `the patch cannot be applied: an item of ${path} has no ${mergeKey}`);
 }
 
 export function mergedList(patch: ListPatch): Item[] {

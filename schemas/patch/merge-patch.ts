@@ -7,7 +7,7 @@ export function mergePatch(target: unknown, patch: unknown): unknown {
   if (!isPlainObject(patch)) return patch;
   const out: Record<string, unknown> = isPlainObject(target) ? { ...target } : {};
   for (const [key, value] of Object.entries(patch)) {
-    if (key === '__proto__') throw new TroupeError('BAD_REQUEST', 'the patch names the key "__proto__"');
+    if (key === '__proto__') throw new TroupeError('BAD_REQUEST', 'the patch contains the key "__proto__"');
     if (value === null) delete out[key];
     else out[key] = mergePatch(out[key], value);
   }

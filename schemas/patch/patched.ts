@@ -34,10 +34,10 @@ export function patched(current: KubeObject, patch: unknown, contentType: string
   }
   const result = PATCHES[type]!(current, patch);
   if (isPlainObject(result) && isPlainObject(result.metadata)) return result as unknown as KubeObject;
-  throw new TroupeError('INVALID', 'the patch leaves no object with metadata');
+  throw new TroupeError('INVALID', 'the result of the patch is not an object with metadata');
 }
 
 function asObject(patch: unknown): Record<string, unknown> {
   if (isPlainObject(patch)) return patch;
-  throw new TroupeError('BAD_REQUEST', 'the patch is no object');
+  throw new TroupeError('BAD_REQUEST', 'the patch is not an object');
 }

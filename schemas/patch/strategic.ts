@@ -70,7 +70,7 @@ function mergedField(
     if (!isPlainObject(given) || !isPlainObject(current) || !merges) return plain(given);
     return mergedObject(current, given, field, path);
   }
-  if (given !== undefined && !Array.isArray(given)) throw refusal(path, 'is no list in the patch');
+  if (given !== undefined && !Array.isArray(given)) throw refusal(path, 'is not a list in the patch');
   const old = Array.isArray(current) ? current : undefined;
   if (old === undefined && given === undefined) return current;
   if (!merges && leaving === undefined && given !== undefined) return plain(given);
@@ -87,17 +87,17 @@ function mergedField(
 function listIn(patch: Json, key: string, path: string): unknown[] | undefined {
   const value = patch[key];
   if (value === undefined || Array.isArray(value)) return value;
-  throw refusal(path, `has no list beside ${key.slice(0, key.indexOf('/'))}`);
+  throw refusal(path, `needs a list as the value of ${key.slice(0, key.indexOf('/'))}`);
 }
 
 /** The object without the fields that `$retainKeys` does not name. */
 function retained(current: Json, patch: Json, path: string): Json {
   const { $retainKeys } = patch;
   if ($retainKeys === undefined) return current;
-  if (!Array.isArray($retainKeys)) throw refusal(path, 'has no list beside $retainKeys');
+  if (!Array.isArray($retainKeys)) throw refusal(path, 'needs a list as the value of $retainKeys');
   const keys = new Set($retainKeys);
   const stray = [...fieldsOf(patch)].find((name) => patch[name] != null && !keys.has(name));
-  if (stray !== undefined) throw refusal(path, `has the field ${stray}, which its $retainKeys does not name`);
+  if (stray !== undefined) throw refusal(path, `has the field ${stray}, which its $retainKeys does not list`);
   return Object.fromEntries(Object.entries(current).filter(([name]) => keys.has(name)));
 }
 
@@ -121,5 +121,5 @@ function checkDirective({ $patch }: Json, path: string): void {
 }
 
 function refusal(path: string, why: string): TroupeError {
-  return new TroupeError('BAD_REQUEST', `the patch cannot be done: ${path || 'the object'} ${why}`);
+  return new TroupeError('BAD_REQUEST', `the patch cannot be applied: ${path || 'the object'} ${why}`);
 }

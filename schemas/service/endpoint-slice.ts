@@ -27,9 +27,9 @@ const conditions = struct(
   'EndpointConditions',
   {},
   {
-    ready: meta(flag, 'Takes new connections.'),
-    serving: meta(flag, 'Answers, even though it may be on its way out.'),
-    terminating: meta(flag, 'Is on its way out.'),
+    ready: meta(flag, 'The endpoint accepts new connections.'),
+    serving: meta(flag, 'The endpoint can serve traffic, even if it is terminating.'),
+    terminating: meta(flag, 'The endpoint is terminating.'),
   },
 );
 
@@ -48,9 +48,9 @@ const endpoint = struct(
     conditions,
     deprecatedTopology: map(text),
     hints: struct('EndpointHints', {}, { forNodes: list(named), forZones: list(named) }),
-    hostname: meta(text, 'Its name below the name of the Service.'),
-    nodeName: meta(text, 'The node that it is on.'),
-    targetRef: meta(objectReference, 'The pod that it is.'),
+    hostname: meta(text, 'Hostname under the DNS name of the Service.'),
+    nodeName: meta(text, 'The node that hosts the endpoint.'),
+    targetRef: meta(objectReference, 'The pod behind the endpoint.'),
     zone: meta(text, 'The zone of its node.'),
   },
 );
@@ -86,10 +86,10 @@ const endpointSlice = struct(
     apiVersion: meta(text, 'Always discovery.k8s.io/v1.'),
     kind: meta(text, 'Always EndpointSlice.'),
     metadata: objectMeta,
-    addressType: meta(choice('IPv4', 'IPv6', 'FQDN'), 'What its addresses are.'),
+    addressType: meta(choice('IPv4', 'IPv6', 'FQDN'), 'Type of the addresses in the slice.'),
     endpoints: meta(list(endpoint), { description: 'At most 1000.', listType: 'atomic' }),
   },
-  { ports: meta(list(slicePort), { description: 'The ports of all of them.', listType: 'atomic' }) },
+  { ports: meta(list(slicePort), { description: 'Ports exposed by every endpoint.', listType: 'atomic' }) },
 );
 
 export const endpointSliceKind: Kind = {
@@ -102,7 +102,7 @@ export const endpointSliceKind: Kind = {
   categories: [],
   columns: ENDPOINT_SLICE,
   status: 'none',
-  codec: meta(endpointSlice, 'Where pods of a Service are: one of several lists.'),
+  codec: meta(endpointSlice, 'A subset of the endpoints of a Service.'),
   defaults: (object: EndpointSlice) => {
     for (const port of object.ports ?? []) {
       port.protocol ||= 'TCP';

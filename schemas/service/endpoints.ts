@@ -18,7 +18,7 @@ const endpointAddress = struct(
   'EndpointAddress',
   { ip: meta(text, 'The address.') },
   {
-    hostname: meta(text, 'Its name below the name of the Service.'),
+    hostname: meta(text, 'Hostname under the DNS name of the Service.'),
     nodeName: text,
     targetRef: objectReference,
   },
@@ -38,9 +38,15 @@ const endpointSubset = struct(
   'EndpointSubset',
   {},
   {
-    addresses: meta(list(endpointAddress), { description: 'Those that take packets.', listType: 'atomic' }),
-    notReadyAddresses: meta(list(endpointAddress), { description: 'Those that do not.', listType: 'atomic' }),
-    ports: meta(list(endpointPort), { description: 'The ports of all of them.', listType: 'atomic' }),
+    addresses: meta(list(endpointAddress), {
+      description: 'Addresses that are ready for traffic.',
+      listType: 'atomic',
+    }),
+    notReadyAddresses: meta(list(endpointAddress), {
+      description: 'Addresses that are not ready.',
+      listType: 'atomic',
+    }),
+    ports: meta(list(endpointPort), { description: 'Ports exposed by every endpoint.', listType: 'atomic' }),
   },
 );
 
@@ -73,7 +79,7 @@ export const endpointsKind: Kind = {
   categories: [],
   columns: ENDPOINTS,
   status: 'none',
-  codec: meta(endpoints, 'Where the pods of a Service are. EndpointSlices say the same, also of many.'),
+  codec: meta(endpoints, 'The endpoints of a Service. EndpointSlices hold the same data and scale further.'),
   defaults: (object: Endpoints) => {
     for (const { ports = [] } of object.subsets ?? []) for (const port of ports) port.protocol ||= 'TCP';
     return object;

@@ -43,25 +43,25 @@ const storageClass = struct(
     apiVersion: meta(text, `Always ${API_VERSION}.`),
     kind: meta(text, 'Always StorageClass.'),
     metadata: objectMeta,
-    provisioner: meta(text, 'Who makes its volumes.'),
+    provisioner: meta(text, 'The provisioner that creates the volumes.'),
   },
   {
-    allowVolumeExpansion: meta(flag, 'True: volumes may grow when their claims ask for more.'),
+    allowVolumeExpansion: meta(flag, 'If true, volumes expand when their claims request more storage.'),
     allowedTopologies: meta(list(topology), {
-      description: 'Nodes on which volumes may be.',
+      description: 'Topologies in which volumes may be provisioned.',
       listType: 'atomic',
     }),
     mountOptions: meta(list(text), {
-      description: 'Options of the mounts of its volumes.',
+      description: 'Mount options for volumes of this class.',
       listType: 'atomic',
     }),
-    parameters: meta(map(anyText), 'For the provisioner.'),
+    parameters: meta(map(anyText), 'Parameters passed to the provisioner.'),
     reclaimPolicy: meta(choice('Delete', 'Retain'), {
-      description: 'What becomes of a volume when its claim is gone.',
+      description: 'What happens to a volume when its claim is deleted.',
       default: 'Delete',
     }),
     volumeBindingMode: meta(choice('Immediate', 'WaitForFirstConsumer'), {
-      description: 'When a claim gets its volume: at once, or when it is known on which node a pod uses it.',
+      description: 'When a claim is bound: immediately, or once a pod that uses it is scheduled.',
       default: 'Immediate',
     }),
   },
@@ -77,7 +77,7 @@ export const storageClassKind: Kind = {
   categories: [],
   columns: [...CLASS, age],
   status: 'none',
-  codec: meta(storageClass, 'A sort of storage, and who makes volumes of it.'),
+  codec: meta(storageClass, 'A class of storage and its provisioner.'),
   defaults: (object: StorageClass) => {
     object.reclaimPolicy ||= 'Delete';
     object.volumeBindingMode ||= 'Immediate';

@@ -16,9 +16,9 @@ const controllerRevision = struct(
     apiVersion: meta(text, 'Always apps/v1.'),
     kind: meta(text, 'Always ControllerRevision.'),
     metadata: objectMeta,
-    revision: meta(int64, 'Counts the templates; one that comes back has the newest number.'),
+    revision: meta(int64, 'Revision number; a restored template gets the newest number.'),
   },
-  { data: meta(anything, 'The patch by which its owner gets that template back; it never changes.') },
+  { data: meta(anything, 'Immutable patch that restores the owner to this template.') },
 );
 
 export type ControllerRevision = KubeObject & t.TypeOf<typeof controllerRevision>;
@@ -33,7 +33,7 @@ export const controllerRevisionKind: Kind = {
   categories: [],
   columns: [name, ...WORKLOADS.revision, age],
   status: 'none',
-  codec: meta(controllerRevision, 'A template that a DaemonSet or StatefulSet has had.'),
+  codec: meta(controllerRevision, 'A revision of the template of a DaemonSet or StatefulSet.'),
   updateRules: (before: ControllerRevision, after: ControllerRevision, findings) => {
     if (changesOf(before.data, after.data, '').length > 0) {
       findings.invalid('data', after.data, 'field is immutable');

@@ -23,19 +23,22 @@ const jobTemplate = struct('JobTemplateSpec', { spec: jobSpec }, { metadata: tem
 const cronJobSpec = struct(
   'CronJobSpec',
   {
-    jobTemplate: meta(jobTemplate, 'What each Job is made from.'),
+    jobTemplate: meta(jobTemplate, 'Template for each Job.'),
     schedule: meta(text, 'As `0 3 * * MON`.'),
   },
   {
     concurrencyPolicy: meta(choice('Allow', 'Forbid', 'Replace'), {
-      description: 'Whether a Job begins while another one runs, waits for its end, or takes its place.',
+      description: 'Whether a new Job runs alongside an active one, waits for it or replaces it.',
       default: 'Allow',
     }),
-    failedJobsHistoryLimit: meta(int32, { description: 'Failed Jobs that are kept.', default: 1 }),
-    startingDeadlineSeconds: meta(int64, 'Seconds after which a time that was missed is given up.'),
-    successfulJobsHistoryLimit: meta(int32, { description: 'Complete Jobs that are kept.', default: 3 }),
-    suspend: meta(flag, { description: 'True: no Job begins until this is false again.', default: false }),
-    timeZone: meta(text, 'Where it is so late, as `Europe/Berlin`. Default: UTC.'),
+    failedJobsHistoryLimit: meta(int32, { description: 'Number of failed Jobs to retain.', default: 1 }),
+    startingDeadlineSeconds: meta(int64, 'Seconds after which a missed run is skipped.'),
+    successfulJobsHistoryLimit: meta(int32, {
+      description: 'Number of successful Jobs to retain.',
+      default: 3,
+    }),
+    suspend: meta(flag, { description: 'If true, no new Jobs are started.', default: false }),
+    timeZone: meta(text, 'Time zone of the schedule, such as `Europe/Berlin`. Default: UTC.'),
   },
 );
 
@@ -43,9 +46,9 @@ const cronJobStatus = struct(
   'CronJobStatus',
   {},
   {
-    active: meta(list(objectReference), { description: 'Jobs that run.', listType: 'atomic' }),
-    lastScheduleTime: meta(time, 'The last time for which there was a Job.'),
-    lastSuccessfulTime: meta(time, 'When a Job was last complete.'),
+    active: meta(list(objectReference), { description: 'Currently running Jobs.', listType: 'atomic' }),
+    lastScheduleTime: meta(time, 'When a Job was last scheduled.'),
+    lastSuccessfulTime: meta(time, 'When a Job last completed.'),
   },
 );
 
@@ -62,10 +65,7 @@ export const cronJobKind: Kind = {
   namespaced: true,
   categories: ['all'],
   columns: [name, ...WORKLOADS.cronJob, age, ...WORKLOADS.template],
-  codec: meta(
-    objectOf('CronJob', 'batch/v1', cronJobSpec, cronJobStatus),
-    'A Job at each time of a schedule.',
-  ),
+  codec: meta(objectOf('CronJob', 'batch/v1', cronJobSpec, cronJobStatus), 'Runs Jobs on a schedule.'),
   defaults: fillCronJob,
   rules: checkCronJob,
 };

@@ -183,7 +183,7 @@ test('a credential that is revoked is of no use, and a new token makes a new one
   const revoked = await cluster.troupe('credential', 'revoke', 'node/n2', '--directory', cluster.directory);
   expect([revoked.stderr, revoked.stdout]).toEqual([
     '',
-    'credential "node/n2" revoked: told the NATS server\n',
+    'credential "node/n2" revoked: notified the NATS server\n',
   ]);
   expect(await asked()).toBe('UNAUTHORIZED');
   // It was connected, and is not any more.

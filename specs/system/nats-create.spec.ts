@@ -157,7 +157,7 @@ test('machines join by tokens, and with one server lost pods start and credentia
   await cluster.client.pod('far').until((pod) => pod.status?.phase === 'Running', { withinMs: 45_000 });
   const names = ['node/n2', 'host/h2'];
   const revoked = await cluster.troupe('credential', 'revoke', ...names, '--directory', cluster.directory);
-  const lines = names.map((name) => `credential "${name}" revoked: told 2 NATS servers\n`);
+  const lines = names.map((name) => `credential "${name}" revoked: notified 2 NATS servers\n`);
   expect([revoked.stderr, revoked.stdout]).toEqual(['', lines.join('')]);
   const { ca } = (await loadContext(placeOf(h2).context))!;
   const ports = { clock, random: systemRandom(), trace: silentTrace, name: 'spec' };

@@ -216,7 +216,7 @@ export class Activation {
   private checkWanted(mail: Mail): void {
     if (this.closed || !this.host.owns(this.id)) throw moved(this.key);
     if (mail.untilMs !== undefined && mail.untilMs < this.host.world.clock.monotonic()) {
-      throw new TroupeError('TIMEOUT', `nobody waits any more for the answer of "${this.key}"`);
+      throw new TroupeError('TIMEOUT', `the request to "${this.key}" expired before it was processed`);
     }
   }
 

@@ -19,7 +19,7 @@ export async function checkFormer(bucket: Bucket, key: string, { event, id }: Ma
   if (!CREATIONS.has(event.type)) return;
   const former = await bucket.history(key);
   if (!former.some((entry) => hasHeard(entry, id))) return;
-  throw new TroupeError('CONFLICT', `"${key}" was created by this very request, and deleted since`);
+  throw new TroupeError('CONFLICT', `"${key}" was created by this request and has since been deleted`);
 }
 
 function hasHeard({ key, operation, value }: Entry, id: string): boolean {

@@ -101,7 +101,11 @@ export function decide(mail: Mail, loaded: Loaded | undefined, context: DecideCo
     return { record: undefined, remove: false, effects: [], object: undefined, value: absent(mail.event) };
   }
   const held = loaded.record.actor.quarantine;
-  if (held) throw new TroupeError('QUARANTINED', `the actor is held since ${held.since}: ${held.message}`);
+  if (held)
+    throw new TroupeError(
+      'QUARANTINED',
+      `the actor has been quarantined since ${held.since}: ${held.message}`,
+    );
   if (mail.event.type === WAKE) return nothing(undefined);
   if (mail.event.type === DEADLINE) return decideDeadline(mail, loaded, context);
   const { isHosted } = context.definition;

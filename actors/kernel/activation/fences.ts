@@ -21,7 +21,10 @@ export class Fences {
     const stored = Object.hasOwn(fences, from) ? fences[from]! : 0;
     const seen = Math.max(this.seen.get(from) ?? 0, stored);
     if (fence < seen) {
-      throw new TroupeError('STALE_FENCE', `"${from}" speaks from revision ${fence}, after ${seen}`);
+      throw new TroupeError(
+        'STALE_FENCE',
+        `"${from}" sent stale revision ${fence}; revision ${seen} was already seen`,
+      );
     }
     this.seen.delete(from);
     this.seen.set(from, fence);

@@ -39,7 +39,7 @@ export function respond(message: Message, given: Answer, trace: Trace): void {
     if (given.ok) message.respond(encode(given.value), given.headers);
     else respondError(message, given.error);
   } catch (error) {
-    trace.log('warn', 'answer not sent', { subject: message.subject, message: String(error) });
+    trace.log('warn', 'failed to send a response', { subject: message.subject, message: String(error) });
     if (given.ok) respond(message, { ok: false, error: asTroupeError(error) }, trace);
   }
 }
@@ -52,7 +52,7 @@ function eventOf(message: Message): AnyEventObject {
   if (INWARD.has(event.type)) {
     throw new TroupeError(
       'BAD_REQUEST',
-      `"${event.type}" is an event that an actor hears from its own host only`,
+      `"${event.type}" is an internal event that only the actor's own host may send`,
     );
   }
   return event;

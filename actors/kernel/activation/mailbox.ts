@@ -45,7 +45,7 @@ export class Mailbox {
   /** Takes the mail in, or answers it with TOO_MANY_REQUESTS. */
   push(mail: Mail): boolean {
     if (this.waiting.length >= this.limit || this.bytes + (mail.sizeBytes ?? 0) > MAX_BYTES) {
-      const message = `the mailbox is full (${this.depth} messages wait)`;
+      const message = `the mailbox is full (${this.depth} messages queued)`;
       mail.answer({ ok: false, error: new TroupeError('TOO_MANY_REQUESTS', message) });
       return false;
     }

@@ -137,7 +137,7 @@ export class Performer {
     try {
       publish();
     } catch (error) {
-      this.options.world.trace.log('warn', 'news not sent', { key, message: String(error) });
+      this.options.world.trace.log('warn', 'failed to send a notification', { key, message: String(error) });
     }
   }
 
@@ -145,7 +145,7 @@ export class Performer {
   quarantined(activation: ActiveActor, record: ActorRecord, mail: Mail, error: Error): void {
     const why = { event: mail.event.type, message: error.message };
     this.tell(activation.key, () => this.facts.announce(activation.id, 'quarantined', record, 0, why));
-    const message = `held after repeated failures on ${mail.event.type}: ${error.message}`;
+    const message = `quarantined after repeated failures on ${mail.event.type}: ${error.message}`;
     this.options.notes.note(involved(record), { type: 'Warning', reason: 'Quarantined', message });
     const { namespace = '', ownerReferences = [] } = record.object.metadata;
     for (const owner of ownerReferences) {
@@ -156,7 +156,9 @@ export class Performer {
         .ask({ plural, namespace: namespaced ? namespace : '', name: owner.name }, event, {
           from: activation.key,
         })
-        .catch((fault) => this.options.world.trace.log('warn', 'owner not told', { message: String(fault) }));
+        .catch((fault) =>
+          this.options.world.trace.log('warn', 'failed to notify the owner', { message: String(fault) }),
+        );
     }
   }
 }

@@ -7,7 +7,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
  * that it cannot complete. Neither is a conflict for who asked: it is asked again, here or where it has moved.
  */
 export function unstored(key: string, cause: unknown, isUnsure: boolean): TroupeError {
-  const text = `"${key}" cannot be stored for the moment: ${asTroupeError(cause).message}`;
+  const text = `"${key}" cannot be stored right now: ${asTroupeError(cause).message}`;
   return new TroupeError(isUnsure ? 'TIMEOUT' : 'UNAVAILABLE', text, { cause });
 }
 

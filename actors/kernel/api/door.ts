@@ -139,7 +139,7 @@ export class Door {
       else respondError(message, fault);
     } catch (error) {
       const fields = { subject: message.subject, message: String(error) };
-      this.options.host.world.trace.log('warn', 'answer not sent', fields);
+      this.options.host.world.trace.log('warn', 'failed to send a response', fields);
     }
   }
 
@@ -214,7 +214,7 @@ export class Door {
   private async performOwn({ verb, ...id }: ApiAddress, message: Message, options: Options): Promise<Reply> {
     const { host } = this.options;
     const perform = host.registry.get(id.plural)?.verbs?.[verb];
-    if (!perform) throw new TroupeError('UNSUPPORTED', `${id.plural} have no ${verb}`);
+    if (!perform) throw new TroupeError('UNSUPPORTED', `${id.plural} do not support ${verb}`);
     const body = decode(message.data);
     checkDepth(body);
     return { value: await perform(id, body, host, { id: idOf(message.headers), options }) };
@@ -224,7 +224,8 @@ export class Door {
   private async stream(address: ApiAddress, message: Message): Promise<void> {
     const { host } = this.options;
     const { verb, plural } = address;
-    if (plural !== 'pods') throw new TroupeError('UNSUPPORTED', `${plural} have no ${verb}: only pods have`);
+    if (plural !== 'pods')
+      throw new TroupeError('UNSUPPORTED', `${plural} do not support ${verb}: only pods do`);
     const { node, body } = streamOrder(verb, await this.reads.object(address), decode(message.data));
     host.world.bus.publish(host.subjects.node(node, verb), encode(body), message.headers, message.reply);
   }

@@ -61,15 +61,14 @@ export class NodeDesk {
       await rules.mayAnnounce(node, id, fact);
       bus.publish(subjects.fact(id, fact), message.data);
     } catch (error) {
-      trace.log('warn', 'a fact told by a node is not passed on', { message: asTroupeError(error).message });
+      trace.log('warn', 'failed to forward a fact from a node', { message: asTroupeError(error).message });
     }
   }
 
   private answer(message: Message): void {
     try {
       const { verb } = parseNodeQuestion(message.subject);
-      if (verb !== 'shape')
-        throw new TroupeError('UNSUPPORTED', `hosts know no question "${verb}" of a node`);
+      if (verb !== 'shape') throw new TroupeError('UNSUPPORTED', `unknown node request "${verb}"`);
       message.respond(encode(this.options.shape));
     } catch (error) {
       respondError(message, asTroupeError(error));

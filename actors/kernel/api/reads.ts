@@ -208,10 +208,10 @@ interface Sent {
 
 type Answered<T> = { readonly value: T; readonly late?: undefined } | { readonly late: TroupeError };
 
-const LATE = new TroupeError('UNAVAILABLE', 'the store does not answer');
+const LATE = new TroupeError('UNAVAILABLE', 'the store is not responding');
 
 function aged(revision: number): Headers {
-  const text = `the store does not answer: this is what was known of it at resource version ${revision}`;
+  const text = `the store is not responding: serving cached data at resource version ${revision}`;
   return { [HEADER.warning]: JSON.stringify([text]) };
 }
 

@@ -14,7 +14,7 @@ const CONFIG_PLURALS: readonly string[] = ['configmaps', 'secrets'];
 export function checkKindSize({ plural, name }: ActorId, bytes: number): void {
   const limit = CONFIG_PLURALS.includes(plural) ? OWN_MAX_PAYLOAD_BYTES : MAX_OBJECT_BYTES;
   if (bytes <= limit) return;
-  const text = `${bytes} bytes are more than the ${limit} that an object may have`;
+  const text = `${bytes} bytes exceed the object size limit of ${limit}`;
   throw new TroupeError('TOO_LARGE', `${plural} "${name}": ${text}`);
 }
 
@@ -30,7 +30,7 @@ export function checkObjectSize(
   if (bytes <= Math.min(room, MAX_OBJECT_BYTES) || (before && bytes <= bytesOf(before))) return;
   checkKindSize(id, bytes);
   if (bytes <= room) return;
-  const text = `${bytes} bytes are more than the ${room} that fit into a NATS message`;
+  const text = `${bytes} bytes exceed the NATS message limit of ${room}`;
   throw new TroupeError('TOO_LARGE', `${id.plural} "${id.name}": ${text}${payloadAdvice(maxPayloadBytes)}`);
 }
 

@@ -34,7 +34,7 @@ export async function usageReply(
 ): Promise<{ value: MetricsList; headers: Headers }> {
   const isPods = kind.plural === 'pods';
   if (!isPods && kind.plural !== 'nodes')
-    throw new TroupeError('UNSUPPORTED', `${kind.plural} have no usage`);
+    throw new TroupeError('UNSUPPORTED', `${kind.plural} have no usage metrics`);
   const { view, bucket } = host;
   await view.reach(await bucket.lastRevision());
   const objects = selected(view, kind.plural, criteriaOf(kind, id.namespace, options))
@@ -114,7 +114,7 @@ async function askNodes(host: VerbHost, names: ReadonlySet<string>): Promise<Ask
       try {
         answers.set(node, await askNode(host, node, endsAt));
       } catch (error) {
-        warnings.push(`node "${node}" does not tell what it uses: ${(error as Error).message}`);
+        warnings.push(`node "${node}" did not report its usage: ${(error as Error).message}`);
       }
     }
   };
@@ -126,8 +126,8 @@ async function askNodes(host: VerbHost, names: ReadonlySet<string>): Promise<Ask
 async function askNode({ world, subjects }: VerbHost, node: string, endsAt: number): Promise<NodeUse> {
   const { bus, clock } = world;
   const timeoutMs = endsAt - clock.monotonic();
-  if (timeoutMs <= 0) throw new TroupeError('TIMEOUT', 'there was no time left to ask it');
+  if (timeoutMs <= 0) throw new TroupeError('TIMEOUT', 'the request timed out before the node was queried');
   const value = answerOf(await bus.request(subjects.node(node, 'usage'), encode({}), { timeoutMs }));
   if (NodeUse.is(value)) return value;
-  throw new TroupeError('INTERNAL', 'its answer cannot be understood');
+  throw new TroupeError('INTERNAL', 'its response is invalid');
 }

@@ -42,7 +42,8 @@ export async function write(
     throw new TroupeError('UNSUPPORTED', `${address.plural} cannot be written through the API`);
   }
   // Paused or cut off until now: what came meanwhile was asked of others, too, and may have been undone since.
-  if (!host.isHeard) throw new TroupeError('UNAVAILABLE', `host "${host.name}" was away: ask again`);
+  if (!host.isHeard)
+    throw new TroupeError('UNAVAILABLE', `host "${host.name}" was paused or disconnected: retry the request`);
   const { verb, plural, namespace } = address;
   checkKindSize(address, message.data.length);
   const given = decode(message.data);

@@ -42,10 +42,7 @@ export async function writeNodeEvent(bucket: Bucket, node: string, asked: Asked)
 function eventOf({ body, namespace, name }: Asked): KubeObject {
   const object = (body ?? {}) as Partial<KubeObject>;
   const wrong = (path: string, value: unknown) =>
-    new TroupeError(
-      'INVALID',
-      `${path}: Invalid value: ${JSON.stringify(value)}: must be that of the request`,
-    );
+    new TroupeError('INVALID', `${path}: Invalid value: ${JSON.stringify(value)}: must match the request`);
   if (object.kind !== 'Event') throw wrong('kind', object.kind);
   if (object.metadata?.name !== name) throw wrong('metadata.name', object.metadata?.name);
   if (object.metadata.namespace !== namespace) throw wrong('metadata.namespace', object.metadata.namespace);

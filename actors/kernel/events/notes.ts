@@ -98,7 +98,7 @@ export class Notes {
         }
       }
     } catch (error) {
-      trace.log('debug', 'event not written', { reason: told.reason, error: String(error) });
+      trace.log('debug', 'failed to write an Event', { reason: told.reason, error: String(error) });
     } finally {
       counted.isUnderWay = false;
       counted.newer = undefined;

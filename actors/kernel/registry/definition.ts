@@ -31,13 +31,13 @@ export interface Occurrence {
   readonly message: string;
 }
 
-/** What an effect may use. Effects perform; they decide nothing and are safe to repeat. */
+/** The services available to an effect. Effects must be idempotent and leave decisions to the machine. */
 export interface EffectScope {
   /** Aborted when this host stops. */
   readonly signal: AbortSignal;
   readonly self: ActorId;
   readonly uid: string;
-  /** The revision of the record whose commit asked for this effect. */
+  /** The revision of the commit that requested this effect. */
   readonly fence: number;
   readonly object: KubeObject;
   readonly world: World;
@@ -45,11 +45,11 @@ export interface EffectScope {
   /** This process's read model of all objects. */
   readonly view: View;
   /**
-   * Sends an event to another actor and waits until it is stored. With an `id` of its own it is carried out once,
-   * however often it is asked for.
+   * Sends an event to another actor and waits until it is stored. Requests with the same `id` are applied only
+   * once.
    */
   ask(id: ActorId, event: AnyEventObject, how?: Pick<Sender, 'id' | 'options'>): Promise<unknown>;
-  /** Sends a request to a node's agent; tries for `withinMs` (default: the kernel's bound on a question). */
+  /** Sends a request to a node's agent, retrying for `withinMs` (default: the host's request timeout). */
   askNode(
     node: string,
     verb: string,
@@ -60,7 +60,7 @@ export interface EffectScope {
   note(occurrence: Occurrence): void;
 }
 
-/** Performs one effect; what it resolves to comes back to the actor as an event. */
+/** Performs one effect. Its result is sent back to the actor as an event. */
 export type PerformEffect = (params: any, scope: EffectScope) => Promise<AnyEventObject | undefined>;
 
 /** What a kind's own verbs may use of the host that received the request. */
@@ -104,11 +104,11 @@ export type CheckLimits = (
 ) => void;
 
 export interface ActorLimits {
-  /** Messages waiting for one actor; one more is refused with TOO_MANY_REQUESTS. */
+  /** Maximum queued messages per actor; further ones are rejected with TOO_MANY_REQUESTS. */
   readonly mailbox: number;
-  /** A settled actor leaves memory after so long without a message. */
+  /** Idle time after which a settled actor is unloaded from memory. */
   readonly idleMs: number;
-  /** A failing step is tried again so often within `periodMs`, then the actor is quarantined. */
+  /** Retries of a failing step allowed within `periodMs` before the actor is quarantined. */
   readonly intensity: number;
   readonly periodMs: number;
 }
@@ -118,7 +118,7 @@ export const DEFAULT_LIMITS: ActorLimits = { mailbox: 256, idleMs: 60_000, inten
 export interface ActorDefinition {
   readonly kind: Kind;
   readonly machine: AnyStateMachine;
-  /** Reads an event from the wire; throws BAD_REQUEST or INVALID. */
+  /** Decodes an incoming event; throws BAD_REQUEST or INVALID. */
   readonly decodeEvent: (value: unknown) => AnyEventObject;
   readonly effects: Readonly<Record<string, PerformEffect>>;
   /** Kinds whose objects an actor controls. It reconciles when one of them changes. */
@@ -129,29 +129,29 @@ export interface ActorDefinition {
   readonly observe?: Observe;
   /** A cheap filter on the stored record, before any upgrade. When it is false no reconcile message is sent. */
   readonly needsReconcile?: (entry: ViewEntry, view: View) => boolean;
-  /** The object's status, worked out from the state at every commit. */
+  /** Computes the object's status from the state at every commit. */
   readonly status?: (state: State) => Record<string, unknown> | undefined;
-  /** What the sender of an event is told, by the record before and the context after it; default `{ accepted }`. */
+  /** Computes the reply to an event from the previous record and the new context. Default `{ accepted }`. */
   readonly answer?: (event: AnyEventObject, record: ActorRecord, after: State['context']) => unknown;
-  /** What the sender of an event is told when there is no such object; default NOT_FOUND. */
+  /** Computes the reply to an event for an object that does not exist. Default NOT_FOUND. */
   readonly absent?: (event: AnyEventObject) => unknown;
-  /** Refuses a change that Kubernetes forbids; throws INVALID. */
+  /** Validates an update; throws INVALID. */
   readonly checkUpdate?: (before: KubeObject, after: KubeObject) => void;
   /**
-   * Refuses what users may not write of a status; throws INVALID. The machine hears `object.statusChanged` and finds
-   * the written status in its object. Absent: users cannot write it.
+   * Validates a user's status update; throws INVALID. The machine then receives `object.statusChanged`, with
+   * the new status in its object. If absent, users cannot write the status.
    */
   readonly checkStatus?: (before: KubeObject, after: KubeObject) => void;
   readonly checkLimits?: CheckLimits;
-  /** What other objects say about a new one of this kind. */
+  /** Admission control for new objects of this kind, based on other objects. */
   readonly admission?: Admission;
-  /** What a change keeps and drops by itself, before it is checked. */
+  /** Carries over or drops fields of the stored object before an update is validated. */
   readonly carry?: (before: KubeObject, wanted: KubeObject) => KubeObject;
-  /** Takes what an object has to have for itself alone, before it is stored. */
+  /** Allocates the object's exclusive resources before it is stored. */
   readonly claim?: Claim;
-  /** Refuses the deletion of an object that has to stay; throws FORBIDDEN. */
+  /** Rejects the deletion of a protected object; throws FORBIDDEN. */
   readonly checkDelete?: (object: KubeObject) => void;
-  /** Verbs of the door that this kind has beside those of all. */
+  /** API verbs that this kind supports in addition to the standard ones. */
   readonly verbs?: Readonly<Record<string, OwnVerb>>;
   /** A user's kind: its actors run in the services that host it, and `crd` publishes it to the cluster. */
   readonly isHosted?: boolean;
@@ -161,7 +161,7 @@ export interface ActorDefinition {
   /** Its CustomResourceDefinition is being deleted, so no object may be created. */
   readonly isTerminating?: boolean;
   readonly limits?: Partial<ActorLimits>;
-  /** How records of former versions become records of this one: the first leads from version 1 to 2. */
+  /** Migrations of stored records, in order: the first converts version 1 to 2. */
   readonly upgrades?: readonly RecordUpgrade[];
 }
 

@@ -23,8 +23,8 @@ export function upgraded(record: ActorRecord, definition: ActorDefinition, key: 
   if (version > newest) {
     throw new TroupeError(
       'UNAVAILABLE',
-      `"${key}" is stored in version ${version} of its kind and this host reads up to ${newest}: ` +
-        'it is left to newer hosts',
+      `"${key}" is stored in version ${version} of its kind and this host ` +
+        `reads up to ${newest}: a newer host is required`,
     );
   }
   const steps = (definition.upgrades ?? []).slice(version - 1);

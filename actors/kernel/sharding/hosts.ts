@@ -234,7 +234,7 @@ export class Hosts {
     try {
       bus.publish(subjects.hostBeat(host), encode(beat));
     } catch (error) {
-      trace.log('warn', 'heartbeat not sent', { host, message: String(error) });
+      trace.log('warn', 'failed to send a heartbeat', { host, message: String(error) });
     }
   }
 
@@ -246,7 +246,7 @@ export class Hosts {
       // Nobody speaks for another.
       if (isBeat && message.subject === this.options.subjects.hostBeat(beat.host)) this.hear(beat);
     } catch (error) {
-      this.options.trace.log('error', 'not a heartbeat', { message: String(error) });
+      this.options.trace.log('error', 'ignoring an invalid heartbeat', { message: String(error) });
     }
   }
 
@@ -288,7 +288,7 @@ export class Hosts {
     if (beat.state === 'serving' && isLater(beat, { incarnation, since: since() })) onReplaced();
     else if (!this.namesake && beat.state !== 'gone') {
       this.namesake = true;
-      trace.log('warn', 'another process is a host of the same name, or was until now', { host });
+      trace.log('warn', 'another host process is using, or recently used, the same name', { host });
     }
   }
 

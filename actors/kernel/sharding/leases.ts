@@ -125,7 +125,7 @@ export class Leases {
           this.options.onChange();
         }
       } catch (error) {
-        trace.log('warn', 'watch of the leases ended', { message: String(error) });
+        trace.log('warn', 'the lease watch closed', { message: String(error) });
       }
       if (!signal.aborted) await clock.sleep(backOff(failures, FIRST_RETRY_MS, MOST_RETRY_MS), signal);
     }
@@ -137,7 +137,10 @@ export class Leases {
     try {
       this.take(entry);
     } catch (error) {
-      this.options.trace.log('error', 'not a lease', { key: entry.key, message: String(error) });
+      this.options.trace.log('error', 'ignoring an invalid lease', {
+        key: entry.key,
+        message: String(error),
+      });
     }
   }
 

@@ -55,5 +55,5 @@ export function isLater(one: Life, other: Life): boolean {
 }
 
 export function nameTaken(host: string): TroupeError {
-  return new TroupeError('SETUP', `host "${host}" runs already: give --name`);
+  return new TroupeError('SETUP', `host "${host}" is already running: choose another --name`);
 }

@@ -84,7 +84,7 @@ export class Shards {
     try {
       await this.balance();
     } catch (error) {
-      this.options.trace.log('warn', 'shards not balanced', { message: String(error) });
+      this.options.trace.log('warn', 'failed to rebalance shards', { message: String(error) });
     }
   }
 
@@ -128,7 +128,9 @@ export class Shards {
   /** This host may not act: everything is dropped at once, and taken anew, by a write, when it may. */
   letGo(): void {
     if (this.held.size === 0) return;
-    this.options.trace.log('warn', 'may not act for now: letting go of all shards', { held: this.held.size });
+    this.options.trace.log('warn', 'cannot confirm shard ownership: releasing all shards', {
+      held: this.held.size,
+    });
     for (const shard of [...this.held]) this.drop(shard);
   }
 

@@ -61,7 +61,7 @@ async function refuseDamaged(bucket: Bucket, key: string): Promise<void> {
   const message = `bucket "${bucket.name}" holds objects but not "${key}": it is damaged or not Troupe's. `;
   throw new TroupeError(
     'CONFLICT',
-    `${message}Restore it from a copy, or remove it to begin an empty cluster`,
+    `${message}Restore it from a backup, or remove it to start an empty cluster`,
   );
 }
 

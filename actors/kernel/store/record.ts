@@ -73,7 +73,7 @@ export function encodeRecord(record: ActorRecord): Uint8Array {
 export function decodeRecord(value: Uint8Array, key: string): ActorRecord {
   const record = decode(value) as Partial<ActorRecord> | undefined;
   if (!record?.object?.metadata || !record.actor) {
-    throw new TroupeError('INTERNAL', `what is stored under "${key}" is not the record of an object`);
+    throw new TroupeError('INTERNAL', `the value stored under "${key}" is not an object record`);
   }
   return record as ActorRecord;
 }
@@ -88,7 +88,10 @@ export function present(object: KubeObject, revision: number): KubeObject {
   return { ...object, metadata: { ...object.metadata, resourceVersion: String(revision) } };
 }
 
-/** From the version before to this one, and back. Both are pure, and `up(down(record))` means the same as `record`. */
+/**
+ * Migrates a record from the previous version and back. Both are pure, and `up(down(record))` is equivalent to
+ * `record`.
+ */
 export interface RecordUpgrade {
   readonly up: (record: ActorRecord) => ActorRecord;
   readonly down: (record: ActorRecord) => ActorRecord;

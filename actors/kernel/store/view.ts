@@ -178,7 +178,7 @@ export class View {
         }
       } catch (error) {
         if (hasCode(error, 'GONE')) resumable = false;
-        trace.log('warn', 'watch of the bucket ended', { bucket: bucket.name, message: String(error) });
+        trace.log('warn', 'the bucket watch closed', { bucket: bucket.name, message: String(error) });
       }
       if (!signal.aborted) await clock.sleep(backOff(failures, FIRST_RETRY_MS, MOST_RETRY_MS), signal);
     }
@@ -229,7 +229,7 @@ export class View {
       // Traced below.
     }
     const { bucket, trace } = this.options;
-    trace.log('error', 'not the record of an object', { bucket: bucket.name, key: entry.key });
+    trace.log('error', 'ignoring an invalid object record', { bucket: bucket.name, key: entry.key });
     return undefined;
   }
 
@@ -241,7 +241,7 @@ export class View {
         listener(change);
       } catch (error) {
         // One that fails keeps no news from the others.
-        this.options.trace.log('error', 'a change was not taken in', {
+        this.options.trace.log('error', 'failed to process a change', {
           key: change.key,
           message: String(error),
         });

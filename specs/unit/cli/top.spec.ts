@@ -102,7 +102,7 @@ test('a node that tells nonsense is named and left out', async () => {
   expect(await rig.run('top nodes')).toEqual({
     code: 1,
     out: '',
-    err: expect.stringContaining('node "n1" does not tell what it uses: its answer cannot be understood'),
+    err: expect.stringContaining('node "n1" did not report its usage: its response is invalid'),
   });
 });
 

@@ -96,7 +96,7 @@ describe('apply', () => {
     const { code, out, err } = await rig.run('apply -f big.yaml', { files: { 'big.yaml': big } });
     expect({ code, out }).toEqual({ code: 1, out: 'pod/nginx-pod created\n' });
     expect(err).toMatch(
-      /^Error from server \(RequestEntityTooLarge\): error when applying "big.yaml:1": .* than the 1048576 /,
+      /^Error from server \(RequestEntityTooLarge\): error when applying "big.yaml:1": .* limit of 1048576\b/,
     );
   });
 

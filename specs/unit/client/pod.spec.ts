@@ -62,7 +62,7 @@ test('a time-out tells phase, pod, what was expected and what was seen', async (
     code: 'TIMEOUT',
     message: expect.stringMatching(
       new RegExp(
-        '^not within 5000 ms: pod default/web: phase Pending; expected \\(?pod\\)? ?=> ' +
+        '^timed out after 5000 ms: pod default/web: phase Pending; expected \\(?pod\\)? ?=> ' +
           '?pod\\.status\\?\\.phase === ' +
           '.Running.; actual: phase Pending, container a waiting ' +
           '\\(ImagePullBackOff: Back-off pulling image "nginy"\\), ' +
@@ -78,7 +78,7 @@ test('a time-out over a pod that is not there, in the words of the caller', asyn
   await expect(
     rig.clock.until(rig.client.pod('web').until(isRunning, { withinMs: 1_000, expected: 'Running' })),
   ).rejects.toThrow(
-    'not within 1000 ms: pod default/web: phase none; expected Running; actual: there is no such pod',
+    'timed out after 1000 ms: pod default/web: phase none; expected Running; actual: there is no such pod',
   );
 });
 

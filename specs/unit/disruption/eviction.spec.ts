@@ -150,7 +150,7 @@ test('what is no Eviction is refused, and only pods can be evicted', async () =>
     'name in URL does not match name in Eviction object',
   );
   expect(await ask('pods.default.web-0', { kind: 'Pod' })).toMatch(/must be an Eviction/);
-  expect(await ask('nodes._.n1', eviction)).toBe('nodes have no evict');
+  expect(await ask('nodes._.n1', eviction)).toBe('nodes do not support evict');
   expect(await ask('pods.default.web-0', { ...eviction, deleteOptions: { gracePeriodSeconds: -1 } })).toBe(
     'deleteOptions.gracePeriodSeconds: Invalid value: -1: must be greater than or equal to 0',
   );

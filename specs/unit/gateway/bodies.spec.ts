@@ -101,7 +101,7 @@ describe('Protocol Buffers', () => {
   });
 
   test.each<[string, () => unknown]>([
-    ['BAD_REQUEST .*Pod has no field 99', () => decoded('v1', 'Pod', { 99: 'new' })],
+    ['BAD_REQUEST .*Pod has an unknown field 99', () => decoded('v1', 'Pod', { 99: 'new' })],
     ['BAD_REQUEST .*PodSpec.hostNetwork is not of type bool', () => pod({ 11: 'yes' })],
     ['BAD_REQUEST .*PodSpec.priority is too large', () => pod({ 25: 2 ** 31 })],
     ['BAD_REQUEST .*PodSpec.nodeName is given twice', () => pod({ 10: ['a', 'b'] })],
@@ -143,7 +143,7 @@ describe('JSON and YAML', () => {
     ['BAD_REQUEST .*not JSON$', () => read('{"password": hunter2}')],
     ['BAD_REQUEST .*not UTF-8', () => decodeBody(Buffer.from([0x22, 0xff, 0x22]))],
     ['BAD_REQUEST .*64 levels', () => read(`${'['.repeat(100_000)}${']'.repeat(100_000)}`)],
-    ['BAD_REQUEST .*there are 2', () => read('a: 1\n---\na: 2\n', 'application/yaml')],
+    ['BAD_REQUEST .*found 2', () => read('a: 1\n---\na: 2\n', 'application/yaml')],
     ['TOO_LARGE', () => decodeBody(Buffer.alloc(MAX_BODY_BYTES + 1))],
     ['UNSUPPORTED_MEDIA .*unknown format', () => read('<a/>', 'text/xml')],
   ])('%s', (expected, act) => {

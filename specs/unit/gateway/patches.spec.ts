@@ -59,13 +59,16 @@ describe('strategic merge patch', () => {
   test.each<[RegExp, object]>([
     [/containers has no name/, { spec: { containers: [{ image: 'x' }] } }],
     [/spec has an unknown directive: \$patch: "mix"/, { spec: { $patch: 'mix' } }],
-    [/the object has no list beside \$retainKeys/, { $retainKeys: 'spec' }],
+    [/the object needs a list as the value of \$retainKeys/, { $retainKeys: 'spec' }],
     [
       /field image, which its \$retainKeys/,
       { spec: { containers: [{ name: 'c', image: 'x', $retainKeys: ['name'] }] } },
     ],
-    [/spec.containers is no list/, { spec: { '$setElementOrder/containers': [], containers: {} } }],
-    [/containers has no list beside \$setElementOrder/, { spec: { '$setElementOrder/containers': {} } }],
+    [/spec.containers is not a list/, { spec: { '$setElementOrder/containers': [], containers: {} } }],
+    [
+      /containers needs a list as the value of \$setElementOrder/,
+      { spec: { '$setElementOrder/containers': {} } },
+    ],
   ])('%s', (expected, patch) => {
     expect(outcome(patch, STRATEGIC)).toMatch(/^BAD_REQUEST /);
     expect(outcome(patch, STRATEGIC)).toMatch(expected);
@@ -107,24 +110,27 @@ describe('JSON patch', () => {
   });
 
   test.each<[RegExp, unknown]>([
-    [/^BAD_REQUEST a JSON patch is a list/, {}],
-    [/^BAD_REQUEST .*no operation "cut"/, [{ op: 'cut', path: '' }]],
-    [/^BAD_REQUEST .*no operation "constructor"/, [{ op: 'constructor', path: '' }]],
-    [/^BAD_REQUEST no path .*"spec"/, [{ op: 'remove', path: 'spec' }]],
+    [/^BAD_REQUEST a JSON patch must be a list/, {}],
+    [/^BAD_REQUEST invalid JSON patch operation "cut"/, [{ op: 'cut', path: '' }]],
+    [/^BAD_REQUEST invalid JSON patch operation "constructor"/, [{ op: 'constructor', path: '' }]],
+    [/^BAD_REQUEST invalid JSON patch path: "spec"/, [{ op: 'remove', path: 'spec' }]],
     [/^BAD_REQUEST .*needs a value/, [{ op: 'add', path: '/spec' }]],
     [/^BAD_REQUEST .*"__proto__"/, [{ op: 'add', path: '/__proto__/x', value: 1 }]],
     [/^BAD_REQUEST .*more than 64 levels deep/, [{ op: 'add', path: '/a'.repeat(1_000), value: 1 }]],
-    [/^INVALID .*"\/spec\/no" is not there/, [{ op: 'remove', path: '/spec/no' }]],
-    [/^INVALID .*"\/spec\/no" is not there/, [{ op: 'replace', path: '/spec/no', value: 1 }]],
-    [/^INVALID .*"\/spec\/no" is not there/, [{ op: 'add', path: '/spec/no/further', value: 1 }]],
+    [/^INVALID .*"\/spec\/no" does not exist/, [{ op: 'remove', path: '/spec/no' }]],
+    [/^INVALID .*"\/spec\/no" does not exist/, [{ op: 'replace', path: '/spec/no', value: 1 }]],
+    [/^INVALID .*"\/spec\/no" does not exist/, [{ op: 'add', path: '/spec/no/further', value: 1 }]],
     [
-      /^INVALID .*"\/spec\/containers\/3" is no place in a list of 2/,
+      /^INVALID .*"\/spec\/containers\/3" is not a valid index in a list of 2/,
       [{ op: 'add', path: '/spec/containers/3', value: 1 }],
     ],
-    [/^INVALID .*"\/spec\/containers\/01" is no place/, [{ op: 'remove', path: '/spec/containers/01' }]],
-    [/^INVALID .*has not the value/, [{ op: 'test', path: '/metadata/name', value: 'x' }]],
-    [/^INVALID .*inside what is moved/, [{ op: 'move', from: '/spec', path: '/spec/x' }]],
-    [/^INVALID the patch leaves no object/, [{ op: 'remove', path: '' }]],
+    [
+      /^INVALID .*"\/spec\/containers\/01" is not a valid index/,
+      [{ op: 'remove', path: '/spec/containers/01' }],
+    ],
+    [/^INVALID .*does not match the tested value/, [{ op: 'test', path: '/metadata/name', value: 'x' }]],
+    [/^INVALID .*inside the value being moved/, [{ op: 'move', from: '/spec', path: '/spec/x' }]],
+    [/^INVALID the result of the patch is not an object/, [{ op: 'remove', path: '' }]],
   ])('%s', (expected, patch) => {
     expect(outcome(patch, JSON_PATCH)).toMatch(expected);
   });

@@ -163,7 +163,7 @@ test.each([
     SEVEN,
     { ...V5, Origin: 'https://example.com' },
     403,
-    'streams are not opened for pages of other sites',
+    'cross-origin stream requests are not allowed',
   ],
   [
     'a bad key',
@@ -246,7 +246,7 @@ test('a gateway that ends says so to whoever runs a command', async () => {
   const command = new SocketCommand(other, commandOf('sleep', 'other'));
   await until('it runs', () => gateway.living.has('sleep other') || undefined);
   await other.stop();
-  const message = 'the server is stopping, and the stream ends with it';
+  const message = 'the stream was closed because the server is shutting down';
   expect(await command.ended()).toEqual([
     '',
     '',

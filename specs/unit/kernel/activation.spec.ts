@@ -91,7 +91,7 @@ test('a leader that refuses all after a write that it cannot complete makes no c
   try {
     expect(await send('object.patch', {}, { metadata: { labels: { a: 'b' } } })).toMatchObject({
       reason: 'Timeout',
-      message: expect.stringContaining('cannot be stored for the moment: expected revision 7'),
+      message: expect.stringContaining('cannot be stored right now: expected revision 7'),
     });
   } finally {
     Object.getPrototypeOf(bucket).update = update;

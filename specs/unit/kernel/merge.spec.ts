@@ -18,7 +18,7 @@ test('RFC 7386: null removes, objects merge, the rest replaces', () => {
 
 test('a patch cannot reach a prototype', () => {
   const patch = JSON.parse('{"__proto__": {"polluted": true}}');
-  expect(() => mergePatch({}, patch)).toThrow('the patch names the key "__proto__"');
+  expect(() => mergePatch({}, patch)).toThrow('the patch contains the key "__proto__"');
 });
 
 test('apply removes what the last document had and this one has not, and leaves what others wrote', () => {

@@ -3,7 +3,7 @@ import { bucketsOf } from '../../../messaging/subjects.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
 
 const SHARDS = 64;
-const TAKEN = { code: 'SETUP', message: 'host "h1" runs already: give --name' };
+const TAKEN = { code: 'SETUP', message: 'host "h1" is already running: choose another --name' };
 
 /** Starts another process that calls itself h1. */
 function namesake(world: KernelWorld, process: string) {

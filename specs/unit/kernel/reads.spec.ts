@@ -3,7 +3,7 @@
 import { hasCode } from '../../../schemas/errors.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
-const AGED = /^the store does not answer: this is what was known of it at resource version \d+$/;
+const AGED = /^the store is not responding: serving cached data at resource version \d+$/;
 
 /** A host, a pod, and a store that answers no question any more. */
 async function leaderless() {

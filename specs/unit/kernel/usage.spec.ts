@@ -38,7 +38,7 @@ test('a node that does not answer is named within the bound, and the others are 
   const before = world.clock.monotonic();
   const some = await world.clock.until(client.usage('nodes'));
   expect(some.items.map(({ metadata }) => metadata.name)).toEqual(['n1', 'n2']);
-  expect(warnings).toEqual([expect.stringMatching(/^node "n3" does not tell what it uses: /)]);
+  expect(warnings).toEqual([expect.stringMatching(/^node "n3" did not report its usage: /)]);
   expect(world.clock.monotonic() - before).toBeLessThanOrEqual(4_000);
 });
 
@@ -69,6 +69,6 @@ test('only nodes that hold the pods asked for are asked, and only what runs is s
   });
   await expect(world.clock.until(client.usage('events' as 'pods'))).rejects.toMatchObject({
     code: 'UNSUPPORTED',
-    message: 'events have no usage',
+    message: 'events have no usage metrics',
   });
 });

@@ -138,7 +138,7 @@ test('an older host that is alone with a newer record refuses it and does not to
     kind: 'Status',
     reason: 'ServiceUnavailable',
     message:
-      '"counters.default.c" is stored in version 2 of its kind and this host reads up to 1: it is left to newer hosts',
+      '"counters.default.c" is stored in version 2 of its kind and this host reads up to 1: a newer host is required',
   });
   expect(await stored()).toEqual(before);
 });

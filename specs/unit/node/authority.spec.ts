@@ -267,7 +267,7 @@ test('an Event is told of its own source only, and never in the place of another
     'events "mine.1" is forbidden: node "n2" is not allowed to change Events of another source',
   );
   expect((await asks('n1', 'apply', { ...id, name: 'other' }, event('n1', 1))).message).toBe(
-    'metadata.name: Invalid value: "mine.1": must be that of the request',
+    'metadata.name: Invalid value: "mine.1": must match the request',
   );
   expect(await asks('n1', 'get', id)).toMatchObject({ count: 2 });
   expect(kernel.notes.dropped).toBe(0);

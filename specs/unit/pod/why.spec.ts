@@ -69,6 +69,6 @@ test('what there is no answer to', async () => {
   const subject = 'troupe.spec.api.why.nodes._.n1';
   const asked = world.network.bus('raw').request(subject, new Uint8Array(), { timeoutMs: 1_000 });
   const answer = answerOf.bind(undefined, await until(asked));
-  expect(answer).toThrow('nodes have no why');
+  expect(answer).toThrow('nodes do not support why');
   await until(host.stop());
 });

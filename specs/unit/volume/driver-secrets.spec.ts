@@ -88,7 +88,7 @@ test.each([
 ])('a class that names none rightly makes no volumes, and says why: %j', async (parameters, why) => {
   await world.make(classWith(parameters));
   await world.make(web({ key: 'kube-system' }));
-  expect((await world.eventsOf('web')).at(-1)).toBe(
+  expect((await world.eventsOf('web')).filter((event) => !event.startsWith('Provisioning:')).join('\n')).toBe(
     `ProvisioningFailed: failed to provision volume with StorageClass "fast": parameters[csi.storage.k8s.io/${why}`,
   );
   expect(agent.storage.asked).toEqual([]);

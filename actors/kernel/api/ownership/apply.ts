@@ -44,7 +44,10 @@ const descriptions = new WeakMap<Kind, Description>();
 /** Errors: `INVALID` for no name, or one that is too long. */
 export function checkManager(manager: unknown): void {
   if (typeof manager === 'string' && manager !== '' && manager.length <= LONGEST_MANAGER) return;
-  const why = manager === '' ? 'is required for apply patch' : `must be a text of at most ${LONGEST_MANAGER}`;
+  const why =
+    manager === ''
+      ? 'is required for apply patch'
+      : `must be a string of at most ${LONGEST_MANAGER} characters`;
   const kind = manager === '' ? 'Required value' : 'Invalid value';
   throw new TroupeError('INVALID', `PatchOptions.meta.k8s.io "" is invalid: fieldManager: ${kind}: ${why}`);
 }
