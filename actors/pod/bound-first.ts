@@ -76,12 +76,17 @@ async function byRules(scope: EffectScope, nodeName: string, order?: string): Pr
   const wanted = wantedOf(object);
   const isAttracted = (wanted.rules?.attracts.length ?? 0) > 0;
   if (!isAttracted && isRightAnyway(wanted, table, self, nodeName)) return { verdict: 'stays' };
-  const away = [self, ...(await absentees(scope, wanted, self))];
+  const away = stillPlaced(table, [self, ...(await absentees(scope, wanted, self))]);
   const reason = broken(wanted, table, away, nodeName);
   if (reason !== undefined) return { verdict: 'leaves', reason };
   return isAttracted && isUncertain(wanted, table, away, nodeName)
     ? { verdict: 'waits' }
     : { verdict: 'stays' };
+}
+
+/** A pod can leave while its history is read. Subtracting it then would hide another pod on that node. */
+function stillPlaced(table: NodeTable, pods: readonly Placed[]): Placed[] {
+  return pods.flatMap(({ key }) => table.placed.get(key) ?? []);
 }
 
 const turns = new WeakMap<NodeTable, Promise<void>>();
