@@ -44,10 +44,10 @@ describe('the tables of field numbers', () => {
   const typesOf = (fields: Message) =>
     [...fields.values()].map(({ type }) => type).filter((type) => /^[A-Z]/.test(type));
 
-  test('have every kind that is served, but those of VolumeSnapshots, which no kubectl sends so', () => {
+  test('have every kind that is served, except those that kubectl sends only as JSON', () => {
     const missing = KINDS.filter(({ apiVersion, kind }) => !GROUPS.get(apiVersion)?.has(kind));
-    expect(missing.map(({ apiVersion }) => apiVersion)).toEqual(
-      missing.map(() => 'snapshot.storage.k8s.io/v1'),
+    expect(new Set(missing.map(({ apiVersion }) => apiVersion))).toEqual(
+      new Set(['apiextensions.k8s.io/v1', 'snapshot.storage.k8s.io/v1']),
     );
   });
 
