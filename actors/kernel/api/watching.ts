@@ -119,13 +119,12 @@ class WatchSender {
         if (this.unflushedBytes > FLUSH_BYTES) await this.flush();
       }
     }
-    this.cleanups.push(view.onChange((change) => this.show(change)));
+    this.cleanups.push(view.onChange((change) => this.show(change), [kind.plural]));
   }
 
   private show(change: Change): void {
-    const { kind, criteria } = this.request;
-    const { key } = change;
-    if (!this.isOpen || !key.startsWith(`${kind.plural}.`) || !inNamespace(key, criteria.namespace)) return;
+    const { criteria } = this.request;
+    if (!inNamespace(change.key, criteria.namespace) || !this.isOpen) return;
     try {
       const event = eventOf(change, criteria);
       if (event) this.send(event.type, event.object);

@@ -7,6 +7,7 @@ import type { Bucket, Clock, Entry, Trace } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { backOff, KERNEL_LIMITS } from '../limits.ts';
 import { Backlog, type PastChange } from './backlog.ts';
+import { type ChangeListener, ChangeListeners } from './change-listeners.ts';
 import { type Change, ViewEntry } from './view-entry.ts';
 
 const FIRST_RETRY_MS = 100;
@@ -25,8 +26,7 @@ export interface ViewOptions {
 export class View {
   private readonly options: ViewOptions;
   private readonly kinds = new Map<string, Map<string, ViewEntry>>();
-  private readonly listeners = new Set<(change: Change) => void>();
-  private readonly lastListeners = new Set<(change: Change) => void>();
+  private readonly listeners = new ChangeListeners();
   private readonly waiting: { revision: number; wake: () => void }[] = [];
   private readonly stopping = new AbortController();
   private readonly gapListeners = new Set<() => void>();
@@ -106,15 +106,14 @@ export class View {
     });
   }
 
-  /** Calls for every change, in order, after the view itself has taken it in. Returns the way to stop. */
-  onChange(listener: (change: Change) => void): () => void {
-    this.listeners.add(listener);
-    return () => this.listeners.delete(listener);
+  /** Calls for each change, of `plurals` if given, after the view has applied it. Returns the way to stop. */
+  onChange(listener: ChangeListener, plurals?: readonly string[]): () => void {
+    return this.listeners.add(listener, plurals);
   }
 
   /** Like `onChange`, but called after those listeners, when every index has taken the change in. */
   afterChange(listener: (change: Change) => void): void {
-    this.lastListeners.add(listener);
+    this.listeners.addLast(listener);
   }
 
   /** The same for these kinds alone, and first for each record that is there, as if it had just come. */
@@ -125,9 +124,7 @@ export class View {
         now.compact();
       }
     }
-    return this.onChange((change) => {
-      if (plurals.includes(pluralOf(change.key))) listener(change);
-    });
+    return this.onChange(listener, plurals);
   }
 
   /** Calls when the view has missed changes and is about to read the bucket again. Returns the way to stop. */
@@ -234,9 +231,11 @@ export class View {
   }
 
   private tell(change: Change): void {
+    const { key, revision, now, before } = change;
+    const plural = pluralOf(key);
     if (this.whole)
-      this.backlog.push(pluralOf(change.key), { ...change, atMs: this.options.clock.monotonic() });
-    for (const listener of [...this.listeners, ...this.lastListeners]) {
+      this.backlog.push(plural, { key, revision, now, before, atMs: this.options.clock.monotonic() });
+    for (const listener of this.listeners.of(plural)) {
       try {
         listener(change);
       } catch (error) {
