@@ -12,6 +12,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'attach',
     'cp',
     'port-forward',
+    'history',
     'why',
     'top',
     'events',

@@ -129,6 +129,11 @@ export const COMMANDS: readonly CommandRow[] = [
     load: () => import('./commands/port-forward.ts'),
   },
   {
+    name: 'history',
+    about: 'Show the changes of an object, with their causes and diffs',
+    load: () => import('./commands/history.ts'),
+  },
+  {
     name: 'why',
     about: 'Explain the scheduling decision for a pod',
     load: () => import('./commands/why.ts'),

@@ -1,6 +1,8 @@
 // The options of each API verb. Hosts and the client check against these tables, so that an option is either honoured
 // or refused: a misspelt `dryRun` must not delete anything.
+
 import { TroupeError } from '../schemas/errors.ts';
+import { parsePoint } from './history.ts';
 
 export type Options = Readonly<Record<string, unknown>>;
 
@@ -25,8 +27,9 @@ export const HEADER_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   delete: DELETE_OPTIONS,
   evict: DELETE_OPTIONS,
   scale: [...WRITE, 'resourceVersion'],
-  get: ['resourceVersion'],
-  list: [...COLLECTION, 'limit', 'continue'],
+  get: ['resourceVersion', 'asOf'],
+  history: ['since'],
+  list: [...COLLECTION, 'limit', 'continue', 'asOf'],
   watch: [...COLLECTION, 'sendInitialEvents', 'allowWatchBookmarks', 'timeoutSeconds'],
   usage: SELECTORS,
 };
@@ -56,6 +59,7 @@ const WHOLE: Rule = [
   'a whole number',
   (value) => typeof value !== 'object' && /^\d{0,16}$/.test(String(value)),
 ];
+const POINT: Rule = ['a revision or an RFC 3339 time', (value) => parsePoint(value) !== undefined];
 const oneOf = (...words: string[]): Rule => [
   `one of "${words.join('", "')}"`,
   (value) => value === '' || words.includes(value as string),
@@ -71,6 +75,8 @@ const RULES: Readonly<Record<string, Rule>> = {
   fieldSelector: TEXT,
   resourceVersion: WHOLE,
   resourceVersionMatch: oneOf('NotOlderThan', 'Exact'),
+  asOf: POINT,
+  since: POINT,
   limit: WHOLE,
   continue: TEXT,
   sendInitialEvents: FLAG,

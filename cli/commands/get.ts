@@ -9,6 +9,7 @@ import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { CommandDefinition } from '../command.ts';
 import { serverErrorText, UsageError } from '../errors.ts';
+import { POINT_FORMS, pointOfFlag } from '../point-in-time.ts';
 import { documentText, listOf, type OutputFormat, outputOf, typedName, typeName } from '../print/output.ts';
 import { Table } from '../print/table.ts';
 import { discoverSelections, pathOf, type Selection } from '../resources.ts';
@@ -19,6 +20,7 @@ export interface GetOptions {
   readonly output?: string;
   readonly selector?: string;
   readonly fieldSelector?: string;
+  readonly asOf?: string;
   readonly watch?: boolean;
   readonly watchOnly?: boolean;
   readonly showLabels?: boolean;
@@ -37,24 +39,29 @@ export const command: CommandDefinition<GetOptions> = {
       command
         .argument('[resources...]', 'KIND[,KIND] [NAME...] or KIND/NAME...')
         .usage('(KIND[,KIND] [NAME...] | KIND/NAME...) [options]'),
-    ).addHelpText(
-      'after',
-      [
-        '',
-        'Examples:',
-        '  # List all pods with extra columns, such as the node',
-        '  troupe get pods -o wide',
-        '',
-        '  # Show one pod as YAML',
-        '  troupe get pod/web -o yaml',
-        '',
-        '  # Follow the pods of an application in all namespaces',
-        '  troupe get pods -A -l app=web -w',
-      ].join('\n'),
-    );
+    )
+      .option('--as-of <when>', `show the state at ${POINT_FORMS}`)
+      .addHelpText(
+        'after',
+        [
+          '',
+          'Examples:',
+          '  # List all pods with extra columns, such as the node',
+          '  troupe get pods -o wide',
+          '',
+          '  # Show one pod as YAML',
+          '  troupe get pod/web -o yaml',
+          '',
+          '  # Follow the pods of an application in all namespaces',
+          '  troupe get pods -A -l app=web -w',
+        ].join('\n'),
+      );
   },
   run: async (session, args, options) =>
-    get(session, await discoverSelections(session, args, 'get'), options),
+    get(session, await discoverSelections(session, args, 'get'), {
+      ...options,
+      asOf: pointOfFlag('--as-of', options.asOf, session.clock.now()),
+    }),
 };
 
 /** The options of commands that list. */
@@ -80,6 +87,8 @@ export async function get(session: Session, selections: Selection[], options: Li
   if (named && options.allNamespaces) {
     throw new UsageError('a resource cannot be retrieved by name across all namespaces');
   }
+  if (options.asOf && (options.watch || options.watchOnly))
+    throw new UsageError('--as-of cannot be used with --watch');
   if (options.watch || options.watchOnly) return watch(session, selections, options, output);
 
   const found: { kind: Kind; objects: KubeObject[] }[] = [];
@@ -89,7 +98,9 @@ export async function get(session: Session, selections: Selection[], options: Li
     const client = await session.client();
     for (const name of names) {
       try {
-        objects.push(await client.get(kind.plural, pathOf(kind, session.namespace, name)));
+        objects.push(
+          await client.get(kind.plural, pathOf(kind, session.namespace, name), { asOf: options.asOf }),
+        );
       } catch (error) {
         if (!hasCode(error, 'NOT_FOUND')) throw error;
         if (!options.ignoreNotFound) errors.push(error);
@@ -104,7 +115,7 @@ export async function get(session: Session, selections: Selection[], options: Li
 
 async function listAll(session: Session, kind: Kind, options: GetOptions): Promise<KubeObject[]> {
   const client = await session.client();
-  const { items } = await client.list(kind.plural, criteriaOf(session, options));
+  const { items } = await client.list(kind.plural, { ...criteriaOf(session, options), asOf: options.asOf });
   return kind.plural === 'events' ? items.sort(byLastSeen) : items;
 }
 

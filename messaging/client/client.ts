@@ -8,6 +8,7 @@ import type { PlacementReport } from '../../schemas/placement-report.ts';
 import type { MetricsList } from '../../schemas/usage.ts';
 import { sharedEnding } from '../ending.ts';
 import { HEADER } from '../envelope.ts';
+import type { ObjectHistory, PointInTime } from '../history.ts';
 import type { Clock } from '../ports.ts';
 import { subjectsOf } from '../subjects.ts';
 import { checkedOptions, isDryRun } from '../verb-options.ts';
@@ -160,9 +161,19 @@ export class Client implements AsyncDisposable {
   }
 
   /** Gets one object. `name` is `default/web`, or `web` in the default namespace. Errors: `NOT_FOUND`. */
-  async get(kind: string, name: string, options: { resourceVersion?: string } = {}): Promise<KubeObject> {
+  async get(
+    kind: string,
+    name: string,
+    options: { resourceVersion?: string; asOf?: PointInTime } = {},
+  ): Promise<KubeObject> {
     const id = targetOf(await this.kinds.named(kind), name);
     return (await ask(this.#requester, { verb: 'get', id, options })).value as KubeObject;
+  }
+
+  /** The retained changes of an object, even a deleted one. Errors: `NOT_FOUND`; `GONE` if `since` is too old. */
+  async history(kind: string, name: string, options: { since?: PointInTime } = {}): Promise<ObjectHistory> {
+    const id = targetOf(await this.kinds.named(kind), name);
+    return (await ask(this.#requester, { verb: 'history', id, options })).value as ObjectHistory;
   }
 
   /** Lists the objects of a kind at one revision. Errors: `GONE` if that revision has expired. */

@@ -1,7 +1,9 @@
 // One request to the public door, repeated while repeating can help: the same message with the same
 // Troupe-Id, so that the cluster does it once however often it arrives. It never repeats what was refused.
+
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { answerOf, encode, HEADER } from '../envelope.ts';
+import { checkPoint } from '../history.ts';
 import type { ActorId } from '../identity.ts';
 import type { Bus, Clock, Headers, Message, Random } from '../ports.ts';
 import type { Subjects } from '../subjects.ts';
@@ -41,6 +43,7 @@ const EMPTY = new Uint8Array(0);
 /** The headers of a request: its id, and the options that are set. */
 export function requestHeaders(random: Random, options: object | undefined): Headers {
   const headers: Record<string, string> = { [HEADER.id]: random.uuid(), [HEADER.from]: 'client' };
+  if (options) checkPoint(options);
   const text = options && JSON.stringify(options);
   if (text && text !== '{}') headers[HEADER.options] = text;
   return headers;

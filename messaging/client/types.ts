@@ -1,8 +1,10 @@
 // What the client takes and gives: options of its verbs, the events of a watch, facts. Shapes only.
 export type { Fact } from '../fact.ts';
+export type { ChangeCause, FieldChange, ObjectChange, ObjectHistory, PointInTime } from '../history.ts';
 
 import type { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import type { PointInTime } from '../history.ts';
 import type { Bus, Clock, Random } from '../ports.ts';
 
 /** Options of a {@link Client}. */
@@ -76,6 +78,8 @@ export interface ListOptions {
 
 /** Which snapshot a list shows, and how much of it. */
 export interface PageOptions {
+  /** The objects as they were at this revision or time, within the retention window. */
+  readonly asOf?: PointInTime;
   /** Return one page of at most this many objects. Default: all pages, joined. */
   readonly limit?: number;
   /** `metadata.continue` of the previous page. */

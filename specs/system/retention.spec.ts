@@ -67,7 +67,7 @@ describe.each([
     await cluster.replace(secretOf('a', values[2]));
     await cluster.delete('secrets', 'b');
     await eventually(() => expect(values.map(isOnDisk)).toEqual([false, false, true]));
-    expect(await codeOf(cluster.get('secrets', 'a', { resourceVersion }))).toBe('NOT_FOUND');
+    expect(await codeOf(cluster.get('secrets', 'a', { resourceVersion }))).toBe('GONE');
   });
 
   test('churn of four times the account quota is accepted, and a new host sees only what is left', async () => {

@@ -17,12 +17,13 @@ import { type ApiAddress, parseApi } from '../../../messaging/subjects.ts';
 import { checkedOptions } from '../../../messaging/verb-options.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import { DISCOVERY } from '../../../schemas/discovery.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { inVersion } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { VERSION } from '../../../schemas/version.ts';
 import { writeNodeEvent } from '../events/node-events.ts';
+import { isPastRead, PastReads } from '../history/past-reads.ts';
 import type { VerbHost } from '../registry/definition.ts';
 import { discover, servedKind, unknownKind } from '../registry/discovery.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -36,6 +37,7 @@ import { usageReply } from './usage.ts';
 import { VERBS } from './verb-request.ts';
 import { checkDepth } from './verbs.ts';
 import { EVENT_VERBS, write } from './writes.ts';
+import { withJsonBody } from './yaml-body.ts';
 
 export interface DoorOptions {
   readonly host: VerbHost & { readonly registry: Registry };
@@ -44,7 +46,7 @@ export interface DoorOptions {
   readonly nodeRules?: NodeRules;
 }
 
-const READS = ['get', 'list', 'watch', 'usage', 'logs', 'exec', 'attach', 'portforward'] as const;
+const READS = ['get', 'list', 'watch', 'history', 'usage', 'logs', 'exec', 'attach', 'portforward'] as const;
 /** Verbs that may be about many objects. */
 const MANY = new Set(['list', 'watch', 'usage']);
 /** Requests up to this size are served while large ones are refused, so that nodes and reads keep working. */
@@ -56,6 +58,7 @@ export class Door {
   private readonly own: ReadonlySet<string>;
   private readonly closing = sharedEnding();
   private readonly reads: Reads;
+  private readonly past: PastReads;
   private service: Subscription | undefined;
   /** Requests that have not been answered; streams are not among them. */
   private readonly underWay = new Set<Promise<void>>();
@@ -64,6 +67,7 @@ export class Door {
   constructor(options: DoorOptions) {
     this.options = options;
     this.reads = new Reads(options.host, options.events);
+    this.past = new PastReads(options.host);
     this.own = new Set(options.host.registry.all.flatMap(({ verbs = {} }) => Object.keys(verbs)));
   }
 
@@ -120,7 +124,7 @@ export class Door {
   private async receive(message: Message): Promise<void> {
     try {
       const address = parseApi(message.subject);
-      const reply = await this.answer(address, message);
+      const reply = await this.answer(address, withJsonBody(message));
       if (reply) message.respond(encode(reply.value), reply.headers);
     } catch (error) {
       const fault = asTroupeError(error);
@@ -154,10 +158,12 @@ export class Door {
     const address = { ...given, plural: kind.plural };
     const options = apiOptionsOf(address.verb, message);
     const { node } = address;
+    const isPast = isPastRead(address.verb, options);
     if (node !== undefined) {
       const epoch = numberOf(message.headers[HEADER.epoch]);
       const asked = { ...address, options, body: decode(message.data), epoch };
       await this.options.nodeRules!.mayAsk(node, asked);
+      if (isPast) throw new TroupeError('FORBIDDEN', `node "${node}" can only read the current version`);
       if (kind.plural === 'events' && address.verb !== 'get') {
         checkedOptions('events', options);
         checkKindSize(address, message.data.length);
@@ -165,15 +171,30 @@ export class Door {
       }
     }
     switch (address.verb) {
-      case 'get': {
-        const reply = await this.reads.get(address, options);
-        return { ...reply, value: inVersion(reply.value as KubeObject, kind) };
-      }
+      case 'get':
+        return isPast
+          ? { value: await this.past.get(kind, address, options) }
+          : this.get(kind, address, options);
+      case 'history':
+        return { value: await this.past.history(kind, address, options) };
       case 'list':
-        return this.reads.list(kind, criteriaOf(kind, address.namespace, options), options);
+        if (isPast)
+          return {
+            value: await this.past.list(
+              kind,
+              criteriaOf(kind, address.namespace, options, address.name),
+              options,
+            ),
+          };
+        return this.reads.list(kind, criteriaOf(kind, address.namespace, options, address.name), options);
       case 'watch': {
         const given = { message, signal: this.closing.signal };
-        await this.reads.watch(kind, criteriaOf(kind, address.namespace, options), options, given);
+        await this.reads.watch(
+          kind,
+          criteriaOf(kind, address.namespace, options, address.name),
+          options,
+          given,
+        );
         return undefined;
       }
       case 'logs':
@@ -188,6 +209,20 @@ export class Door {
         if (this.own.has(address.verb)) return this.performOwn(address, message, options);
         await write(host, { kind, address, message, options });
         return undefined;
+    }
+  }
+
+  /** A `resourceVersion` that is not one of the object's own is read like `asOf`. */
+  private async get(kind: Kind, address: ApiAddress, options: Options): Promise<Reply> {
+    try {
+      const reply = await this.reads.get(address, options);
+      return { ...reply, value: inVersion(reply.value as KubeObject, kind) };
+    } catch (error) {
+      const asOf = Number(options.resourceVersion ?? 0);
+      const hasPast = asOf > 0 && address.node === undefined && kind.plural !== 'events';
+      if (!hasPast || !hasCode(error, 'NOT_FOUND') || asOf > (await this.options.host.bucket.lastRevision()))
+        throw error;
+      return { value: await this.past.get(kind, address, { asOf }) };
     }
   }
 

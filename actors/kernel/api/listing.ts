@@ -26,17 +26,23 @@ export interface Criteria {
 }
 
 /** Reads the options of a list or watch; throws BAD_REQUEST for selectors that do not parse or do not fit the kind. */
-export function criteriaOf(kind: Kind, namespace: string, options: Record<string, unknown>): Criteria {
+export function criteriaOf(
+  kind: Kind,
+  namespace: string,
+  options: Record<string, unknown>,
+  name = '',
+): Criteria {
   const { labelSelector, fieldSelector } = options;
+  const fields =
+    typeof fieldSelector === 'string' && fieldSelector
+      ? orThrow(parseFieldSelector(fieldSelector, kind))
+      : undefined;
   return {
     namespace,
     labels:
       typeof labelSelector === 'string' && labelSelector ? orThrow(parseSelector(labelSelector)) : undefined,
-    fields:
-      typeof fieldSelector === 'string' && fieldSelector
-        ? orThrow(parseFieldSelector(fieldSelector, kind))
-        : undefined,
-    id: JSON.stringify([namespace, labelSelector, fieldSelector]),
+    fields: name ? [...(fields ?? []), { field: 'metadata.name', equal: true, value: name }] : fields,
+    id: JSON.stringify([namespace, name, labelSelector, fieldSelector]),
   };
 }
 

@@ -11,9 +11,17 @@ import type { View } from '../store/view.ts';
 import { type Criteria, selected } from './listing.ts';
 
 /** What an object gains in a list: its resourceVersion and a comma. */
-const ITEM_BYTES = 48;
+export const ITEM_BYTES = 48;
 const CACHE_BYTES = 32 * 1024 * 1024;
 const CACHED_LISTS = 256;
+/** Of a message's bytes, what a list may fill; the rest is for its frame. */
+const LIST_SHARE = 0.9;
+/** Larger pages would keep the host from other work for too long. */
+const PAGE_BYTES = 1_048_576;
+
+export function pageBytes(bus: { readonly maxPayloadBytes: number }): number {
+  return Math.min(PAGE_BYTES, bus.maxPayloadBytes) * LIST_SHARE;
+}
 
 export interface Position {
   /** The last key of the previous page. */
@@ -89,7 +97,7 @@ function indexAfter(keys: readonly string[], after: string): number {
 }
 
 /** A space sorts before every character of a key, so a host that takes the token for a key continues correctly. */
-function tokenOf(key: string, revision: number): string {
+export function tokenOf(key: string, revision: number): string {
   return Buffer.from(`${key} ${revision}`).toString('base64url');
 }
 

@@ -16,7 +16,7 @@ import { Snapshot } from '../store/history.ts';
 import { decodeRecord, present } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import type { Criteria } from './listing.ts';
-import { Pager, positionOf } from './paging.ts';
+import { Pager, pageBytes, positionOf } from './paging.ts';
 import type { Options } from './requests.ts';
 import { notFound } from './verbs.ts';
 import { streamWatch } from './watching.ts';
@@ -26,10 +26,6 @@ export interface Reply {
   readonly headers?: Headers;
 }
 
-/** Of a message's bytes, what a list may fill; the rest is for its frame. */
-const LIST_SHARE = 0.9;
-/** Larger pages would keep the host from other work for too long. */
-const PAGE_BYTES = 1_048_576;
 const DEPOSED_FIRST_MS = 25;
 /** Even a store that has been silent is given so long: it may be back. */
 const LEAST_PATIENCE_MS = 100;
@@ -108,7 +104,7 @@ export class Reads {
       criteria,
       after: position?.after,
       limit: Number(options.limit ?? 0),
-      maxBytes: Math.min(PAGE_BYTES, bus.maxPayloadBytes) * LIST_SHARE,
+      maxBytes: pageBytes(bus),
     });
     return late ? { value, headers: aged(view.revision) } : { value };
   }

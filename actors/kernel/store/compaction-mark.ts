@@ -11,6 +11,8 @@ export interface CompactionMark {
   readonly tombstoneRevision: number;
 }
 
+type MarkStatus = Partial<CompactionMark> & { readonly compactedAt?: number };
+
 const ID: ActorId = { plural: 'compactions', namespace: '', name: 'history' };
 export const MARK_KEY = keyOf(ID);
 
@@ -19,7 +21,12 @@ export async function readMark(bucket: Bucket): Promise<CompactionMark> {
   return markIn((await readKept(bucket, ID))?.record);
 }
 
-export async function advanceMark(bucket: Bucket, to: Partial<CompactionMark>): Promise<void> {
+/** When `compactedRevision` was written, in epoch milliseconds; undefined if the mark does not say. */
+export async function readCompactedAt(bucket: Bucket): Promise<number | undefined> {
+  return statusIn((await readKept(bucket, ID))?.record).compactedAt;
+}
+
+export async function advanceMark(bucket: Bucket, to: MarkStatus): Promise<void> {
   await changeKept(bucket, ID, (record) => {
     const before = markIn(record);
     const tombstoneRevision = Math.max(before.tombstoneRevision, to.tombstoneRevision ?? 0);
@@ -28,7 +35,8 @@ export async function advanceMark(bucket: Bucket, to: Partial<CompactionMark>): 
       to.compactedRevision ?? 0,
       tombstoneRevision,
     );
-    const status = { compactedRevision, tombstoneRevision };
+    const { compactedAt } = compactedRevision > before.compactedRevision ? to : statusIn(record);
+    const status = { compactedRevision, tombstoneRevision, compactedAt };
     return keptRecord({
       apiVersion: 'troupe.dev/v1',
       kind: 'Compaction',
@@ -39,5 +47,10 @@ export async function advanceMark(bucket: Bucket, to: Partial<CompactionMark>): 
 }
 
 function markIn(record: ActorRecord | undefined): CompactionMark {
-  return { compactedRevision: 0, tombstoneRevision: 0, ...(record?.object.status as object | undefined) };
+  const { compactedRevision = 0, tombstoneRevision = 0 } = statusIn(record);
+  return { compactedRevision, tombstoneRevision };
+}
+
+function statusIn(record: ActorRecord | undefined): MarkStatus {
+  return record?.object.status ?? {};
 }

@@ -84,7 +84,9 @@ export class Compaction {
     if (!isOver && !this.isOverdue(index.history, maxAgeMs)) return 0;
     const batch = index.expired(clock.monotonic() - maxAgeMs, isOver ? budget * 0.75 : budget, BATCH_ENTRIES);
     const values = batch.filter(({ by, revision }) => by !== revision);
-    const mark = { compactedRevision: batch.at(-1)!.by };
+    const last = batch.at(-1)!;
+    const compactedAt = Math.ceil(clock.now() - (clock.monotonic() - last.sinceMs));
+    const mark = { compactedRevision: last.by, compactedAt };
     try {
       await advanceMark(bucket, mark);
     } catch (error) {

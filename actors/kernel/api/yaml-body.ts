@@ -1,0 +1,53 @@
+// Converts a YAML request body to JSON, so that everything behind the API reads one format.
+import { decode, encode } from '../../../messaging/envelope.ts';
+import type { Message } from '../../../messaging/ports.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { parseManifests } from '../../../schemas/manifest.ts';
+import { orThrow } from '../../../schemas/or-throw.ts';
+
+/** Parsing YAML is slow and blocks the host. */
+const MAX_YAML_BYTES = 256 * 1024;
+const OPENING_BRACE = 0x7b;
+
+/** A body that starts with `{` is always taken as JSON. Errors: `BAD_REQUEST`, `TOO_LARGE`. */
+export function withJsonBody(message: Message): Message {
+  const { subject, data, headers, reply } = message;
+  if (data[0] === OPENING_BRACE || isJson(data)) return message;
+  if (data.length > MAX_YAML_BYTES) {
+    throw new TroupeError(
+      'TOO_LARGE',
+      `a YAML request body is limited to ${MAX_YAML_BYTES} bytes: send JSON`,
+    );
+  }
+  const documents = orThrow(parseManifests(textOf(data), 'the request body'));
+  if (documents.length !== 1) {
+    throw new TroupeError(
+      'BAD_REQUEST',
+      `the request body has ${documents.length} objects: send one per request`,
+    );
+  }
+  return {
+    subject,
+    headers,
+    reply,
+    data: encode(documents[0]!.value),
+    respond: message.respond.bind(message),
+  };
+}
+
+function textOf(data: Uint8Array): string {
+  try {
+    return new TextDecoder('utf-8', { fatal: true }).decode(data);
+  } catch (cause) {
+    throw new TroupeError('BAD_REQUEST', 'the request body is not UTF-8', { cause });
+  }
+}
+
+function isJson(data: Uint8Array): boolean {
+  try {
+    decode(data);
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,58 @@
+// Describes the entries of one key as changes. The cause is derived from what a record holds anyway, its request IDs,
+// fences and deadlines, so that history adds nothing to a write.
+import type { ChangeCause, ObjectChange } from '../../../messaging/history.ts';
+import type { Entry } from '../../../messaging/ports.ts';
+import { preciseTimestamp } from '../../../schemas/time.ts';
+import { type ActorRecord, decodeRecord } from '../store/record.ts';
+import { boundedDiff, diffOf } from './diff.ts';
+
+/** Undefined for a tombstone, and for a foreign value, which the view also treats as absent. */
+export function recordIn({ key, value, operation }: Entry): ActorRecord | undefined {
+  try {
+    return operation === 'put' ? decodeRecord(value, key) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+export function isCreation(record: ActorRecord | undefined): boolean {
+  return record !== undefined && record.actor.createdBy === record.actor.applied;
+}
+
+/** `diffBytes` bounds all diffs together; 0 leaves them out. */
+export function changesOf(entries: readonly Entry[], diffBytes: number): ObjectChange[] {
+  const changes: ObjectChange[] = [];
+  let before: ActorRecord | undefined;
+  for (const entry of entries) {
+    const after = recordIn(entry);
+    const diff = before && after && diffBytes > 0 && diffOf(before.object, after.object);
+    changes.push({
+      type: after ? (isCreation(after) ? 'ADDED' : 'MODIFIED') : 'DELETED',
+      revision: String(entry.revision),
+      time: preciseTimestamp(entry.createdAt),
+      uid: (after ?? before)?.object.metadata.uid,
+      cause: after ? causeOf(before, after, entry.createdAt) : { type: 'delete' },
+      state: { from: before?.actor.value, to: after?.actor.value },
+      ...(diff && boundedDiff(diff, diffBytes / entries.length)),
+    });
+    before = after;
+  }
+  return changes;
+}
+
+function causeOf(before: ActorRecord | undefined, after: ActorRecord, atMs: number): ChangeCause {
+  const { applied: id, requests, fences = {}, deadlines, quarantine, storedAt = atMs } = after.actor;
+  const from = Object.keys(fences).find((sender) => fences[sender] !== before?.actor.fences?.[sender]);
+  if (isCreation(after)) return { type: 'create', id, from };
+  if (!before) return { type: 'unknown', id };
+  if (quarantine && !before.actor.quarantine) return { type: 'quarantine', id, name: quarantine.event };
+  if (requests?.at(-1) === id) {
+    const isDelete = after.object.metadata.deletionTimestamp !== before.object.metadata.deletionTimestamp;
+    return { type: isDelete ? 'delete' : 'update', id, from };
+  }
+  const fired = Object.entries(before.actor.deadlines).find(
+    ([name, at]) => at <= storedAt && deadlines[name] !== at,
+  );
+  if (fired && !from) return { type: 'timer', id, name: fired[0].replace(/^xstate\.after\./, '') };
+  return { type: 'message', id, from };
+}

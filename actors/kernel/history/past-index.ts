@@ -1,0 +1,74 @@
+// Finds the revision that each key had at a point in the past. It holds no values.
+//
+// Compaction, Secret erasure and the per-key limit all remove a key's oldest entries first. So the last retained entry
+// up to the point is the right one. A key with only later entries did not exist then, provided that the first of them
+// is a creation and nothing before it was dropped. Otherwise its past is unknown, and the read fails.
+import { MAX_HISTORY } from '../../../messaging/buckets.ts';
+import type { Point } from '../../../messaging/history.ts';
+import type { Entry } from '../../../messaging/ports.ts';
+import { isCreation, recordIn } from './changes.ts';
+import { gone, type HistorySource, type Stamp, windowStart } from './window.ts';
+
+export interface PastIndex {
+  readonly revision: number;
+  /** In key order. */
+  readonly versions: readonly Pick<Entry, 'key' | 'revision'>[];
+}
+
+interface KeyHistory {
+  readonly first: Stamp;
+  readonly isCreatedLater: boolean;
+  last: Stamp;
+  count: number;
+  found?: Pick<Entry, 'revision' | 'operation'>;
+}
+
+/** Errors: `GONE`, with the oldest revision at which all these keys can be read. */
+export async function indexAt(
+  source: HistorySource,
+  entries: AsyncIterable<Entry> | Iterable<Entry>,
+  point: Point,
+  isConfidential = false,
+): Promise<PastIndex> {
+  const keys = await summarise(entries, point);
+  let oldest = await windowStart(source);
+  let why = point.value < oldest[point.by] ? 'it is outside the retention window' : undefined;
+  let revision = point.by === 'revision' ? point.value : oldest.revision;
+  const versions: Pick<Entry, 'key' | 'revision'>[] = [];
+  for (const [key, { first, last, count, found, isCreatedLater }] of keys) {
+    const isReplaced = found?.revision !== last.revision;
+    const isKnown = found ? !(isConfidential && isReplaced) : isCreatedLater && count < MAX_HISTORY;
+    const available = isConfidential ? last : first;
+    if (!isKnown && available.revision > oldest.revision) {
+      oldest = available;
+      why = `older versions of ${key} are not retained`;
+    }
+    revision = Math.max(revision, found?.revision ?? 0);
+    if (found?.operation === 'put') versions.push({ key, revision: found.revision });
+  }
+  if (why) throw gone(point, oldest, why);
+  return { revision, versions: versions.sort((left, right) => (left.key < right.key ? -1 : 1)) };
+}
+
+async function summarise(
+  entries: AsyncIterable<Entry> | Iterable<Entry>,
+  point: Point,
+): Promise<Map<string, KeyHistory>> {
+  const keys = new Map<string, KeyHistory>();
+  for await (const entry of entries) {
+    const { key, revision, createdAt, operation } = entry;
+    const stamp = { revision, createdAt };
+    const isLater = entry[point.by] > point.value;
+    const history: KeyHistory = keys.get(key) ?? {
+      first: stamp,
+      last: stamp,
+      count: 0,
+      isCreatedLater: isLater && isCreation(recordIn(entry)),
+    };
+    history.last = stamp;
+    history.count += 1;
+    if (!isLater) history.found = { revision, operation };
+    keys.set(key, history);
+  }
+  return keys;
+}

@@ -1,0 +1,77 @@
+// The history of an object on the wire, and how a request names a point in the past.
+import { TroupeError } from '../schemas/errors.ts';
+
+/** A revision, or a time as a Date or in RFC 3339. */
+export type PointInTime = string | number | Date;
+
+/** One changed field: a JSON Patch operation, with the value that it replaced. */
+export interface FieldChange {
+  readonly op: 'add' | 'replace' | 'remove';
+  /** A JSON Pointer, such as `/spec/replicas`. */
+  readonly path: string;
+  readonly value?: unknown;
+  readonly oldValue?: unknown;
+}
+
+/** What led to a change, derived from the stored records. */
+export interface ChangeCause {
+  readonly type: 'create' | 'update' | 'delete' | 'message' | 'timer' | 'quarantine' | 'unknown';
+  /** The `Troupe-Id` of the request or message. */
+  readonly id?: string;
+  /** The sender, if it is another actor: `replicasets.default.web`. */
+  readonly from?: string;
+  /** The timer that fired, or the event that led to a quarantine. */
+  readonly name?: string;
+}
+
+/** One commit. */
+export interface ObjectChange {
+  readonly type: 'ADDED' | 'MODIFIED' | 'DELETED';
+  readonly revision: string;
+  /** RFC 3339 with milliseconds, by the clock of the NATS server. */
+  readonly time: string;
+  readonly uid?: string;
+  readonly cause: ChangeCause;
+  /** The actor's state before and after. */
+  readonly state: { readonly from?: unknown; readonly to?: unknown };
+  /** Absent unless both versions are retained, and for Secrets. */
+  readonly diff?: readonly FieldChange[];
+  /** Values or operations were left out of `diff` to fit the reply into one message. */
+  readonly truncated?: true;
+}
+
+export interface ObjectHistory {
+  readonly apiVersion: 'troupe.dev/v1';
+  readonly kind: 'History';
+  /** True if `changes` starts with the object's creation, or right after `since`. */
+  readonly complete: boolean;
+  /** Oldest first. */
+  readonly changes: readonly ObjectChange[];
+}
+
+/** `createdAt` is in epoch milliseconds. */
+export interface Point {
+  readonly by: 'revision' | 'createdAt';
+  readonly value: number;
+}
+
+const RFC_3339 = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/;
+
+/** Undefined unless `given` is a revision above 0 or an RFC 3339 time. */
+export function parsePoint(given: unknown): Point | undefined {
+  if (typeof given !== 'string' && typeof given !== 'number') return undefined;
+  const text = String(given);
+  if (/^[1-9]\d{0,15}$/.test(text)) return { by: 'revision', value: Number(text) };
+  const day = RFC_3339.exec(text)?.[1];
+  const value = Date.parse(text);
+  // Date.parse accepts days such as 30 February.
+  const isValid = day && !Number.isNaN(value) && new Date(day).toISOString().startsWith(day);
+  return isValid ? { by: 'createdAt', value } : undefined;
+}
+
+/** An invalid Date or NaN would be serialised as null, which means "now". Errors: `BAD_REQUEST`. */
+export function checkPoint(options: { readonly asOf?: unknown; readonly since?: unknown }): void {
+  const point = options.asOf ?? options.since;
+  if (!Number.isNaN(point?.valueOf())) return;
+  throw new TroupeError('BAD_REQUEST', `${point} is not a revision or a time`);
+}
