@@ -5,7 +5,7 @@ import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import type { SourceWatch } from '../../kernel/dispatch/watch.ts';
 import { nodeTableOf } from '../../pod/node-table.ts';
 import type { Fit } from '../upkeep/events.ts';
-import { adoption, type Observed, podSummary, podsOrHistory } from '../upkeep/observe.ts';
+import { adoption, type Observed, podSummary, podsAndHistory } from '../upkeep/observe.ts';
 import type { UpkeepContext } from '../upkeep/plan.ts';
 import { strategy } from './plan.ts';
 import { fitOf, wantedBy } from './pod.ts';
@@ -26,5 +26,5 @@ export function observePods(scope: ObserveScope<UpkeepContext>): Observed {
   for (const node of nodeTableOf(scope.view).nodes) nodes[node.name] = fitOf(wanted, node);
   // A Pending pod for a deleted node would wait forever. A running one is removed by its own actor.
   for (const { node, phase } of pods) if (phase === 'Pending' && node) nodes[node] ??= 'bars';
-  return adoption.observe(scope, owned) ?? podsOrHistory(scope, strategy, { pods, nodes });
+  return adoption.observe(scope, owned) ?? podsAndHistory(scope, strategy, { pods, nodes });
 }

@@ -11,7 +11,7 @@ import { outdated, patchMetadata, type Write } from '../../kernel/dispatch/write
 import type { View } from '../../kernel/store/view.ts';
 import { claimKey } from '../../volume/uses.ts';
 import type { PodSeen } from '../upkeep/events.ts';
-import { adoption, type Observed, podSummary, podsOrHistory } from '../upkeep/observe.ts';
+import { adoption, type Observed, podSummary, podsAndHistory } from '../upkeep/observe.ts';
 import type { UpkeepContext } from '../upkeep/plan.ts';
 import { strategy } from './plan.ts';
 import { claimsFor, ordinalOf } from './pod.ts';
@@ -24,7 +24,7 @@ export function observePods(scope: ObserveScope<UpkeepContext>): Observed {
   return (
     adoption.observe(scope, owned, ({ key }) => hasOrdinal(idOfKey(key))) ??
     outdated(pods.flatMap((pod) => claimPatches(set, pod, scope.view))) ??
-    podsOrHistory(scope, strategy, { pods })
+    podsAndHistory(scope, strategy, { pods })
   );
 }
 

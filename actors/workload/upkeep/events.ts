@@ -1,6 +1,8 @@
 // What DaemonSets and StatefulSets hear, beside the kernel's own events. Wire codec and machine event in one.
+
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
+import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
 
 const PodSeen = t.type(
   {
@@ -35,7 +37,10 @@ export const PodsSeen = t.intersection(
   ],
   'PodsSeen',
 );
-export type PodsSeen = t.TypeOf<typeof PodsSeen>;
+export type PodsSeen = t.TypeOf<typeof PodsSeen> & {
+  /** Outstanding writes of ControllerRevisions. */
+  readonly history?: DependentsOutdated;
+};
 
 /** Pods that were to be made are not to be; `message` says why, where that is a fault. */
 export const PodsUnmade = t.intersection(
@@ -46,4 +51,4 @@ export type PodsUnmade = t.TypeOf<typeof PodsUnmade>;
 
 export const UpkeepTold = t.union([PodsSeen, PodsUnmade]);
 
-export type UpkeepEvent = t.TypeOf<typeof UpkeepTold>;
+export type UpkeepEvent = PodsSeen | PodsUnmade;

@@ -66,6 +66,7 @@ export function upkeepMachine(strategy: Strategy) {
         actions: enqueueActions(({ context, event, enqueue }) => {
           const after: UpkeepContext = strategy.plan(context, event, event.at).context;
           enqueue.assign({ refusal: undefined, ...after });
+          if (event.history) enqueue({ type: 'writeObjects', params: event.history });
           // Entering `scaling` requests all outstanding work. Within it, only the new work is requested.
           if (stateFor(context, strategy) !== 'scaling') return;
           enqueue({ type: 'createPods', params: { pods: addedTo(context.making, after.making) } });

@@ -23,8 +23,8 @@ export const podSummary = summarize(knownPod);
 export const adoption = new Adoption(podKind, podSummary);
 export const OWNS: readonly Owns[] = [{ kind: podKind, summary: podSummary }, controllerRevisionKind];
 
-/** Pods go first, so that a ControllerRevision that cannot be written does not block them. */
-export function podsOrHistory(
+/** One event carries both, so that neither a long rollout nor an unwritable ControllerRevision blocks the other. */
+export function podsAndHistory(
   scope: ObserveScope<UpkeepContext>,
   strategy: Strategy,
   found: Pick<PodsSeen, 'pods' | 'nodes'>,
@@ -34,7 +34,8 @@ export function podsOrHistory(
   const seen: PodsSeen = { type: 'pods.seen', uid, generation, revision: view.revision, ...found };
   const { context: after, dueAt } = strategy.plan(context, seen, nowMs);
   if (dueAt !== undefined) scope.requeueIn(dueAt - nowMs);
-  return isNews(context, seen, after) ? seen : observeHistory(scope);
+  const history = observeHistory(scope);
+  return isNews(context, seen, after) ? { ...seen, history } : history;
 }
 
 function knownPod({ record }: ViewEntry): KnownPod {
