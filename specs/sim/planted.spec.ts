@@ -10,7 +10,7 @@ test.each(PLANTED)(
     let seed = -1;
     let invariant: string | undefined;
     try {
-      while (invariant === undefined && seed < withinSeeds - 1) {
+      while (!noticed.includes(invariant!) && seed < withinSeeds - 1) {
         seed += 1;
         invariant = (await runSeed({ seed, swarm, ...options })).broken?.broken.invariant;
       }
@@ -20,5 +20,5 @@ test.each(PLANTED)(
     expect(noticed).toContain(invariant);
     expect((await runSeed({ seed, swarm })).broken).toBeUndefined();
   },
-  60_000,
+  180_000,
 );

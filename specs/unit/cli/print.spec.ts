@@ -72,7 +72,10 @@ describe('tabs', () => {
 
 function tableText(plural: string, objects: KubeObject[], more: object = {}): string {
   const { wide = false, ...options } = more as { wide?: boolean };
-  return new Table({ columns: columnsOf(findKind(plural)!, wide), ...options }).rows(objects, NOW_MS);
+  return new Table({ columns: columnsOf(findKind(plural) ?? ({ plural } as any), wide), ...options }).rows(
+    objects,
+    NOW_MS,
+  );
 }
 
 describe('tables', () => {

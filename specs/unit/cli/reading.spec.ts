@@ -219,10 +219,11 @@ test('version asks the service', async () => {
 test('api-resources', async () => {
   const { out } = await rig.run('api-resources');
   expect(out.split('\n').slice(0, 2)).toEqual([
-    'NAME                     SHORTNAMES          APIVERSION                   NAMESPACED   KIND',
-    'configmaps               cm                  v1                           true         ConfigMap',
+    'NAME                        SHORTNAMES          APIVERSION                   NAMESPACED   KIND',
+    'configmaps                  cm                  v1                           true         ConfigMap',
   ]);
   expect((await rig.run('api-resources -o name --namespaced=false')).out.split('\n')).toEqual([
+    'customresourcedefinitions.apiextensions.k8s.io',
     'namespaces',
     'nodes',
     'persistentvolumes',

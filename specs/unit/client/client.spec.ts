@@ -78,12 +78,6 @@ describe('verbs', () => {
   test.each([
     ['text that is not YAML', 'a: [', 'BAD_REQUEST', /^error parsing manifest: line 1: /],
     ['an object of no kind', { metadata: { name: 'x' } }, 'BAD_REQUEST', /^Object 'Kind' is missing in /],
-    [
-      'a kind nobody knows',
-      { ...pod, kind: 'Foo' },
-      'UNSUPPORTED',
-      /^no matches for kind "Foo" in version "v1"$/,
-    ],
     ['an object without a name', { ...pod, metadata: {} }, 'INVALID', /^metadata.name: Required value/],
   ])('apply refuses %s without asking', async (_name, given, code, message) => {
     const rig = new ScriptedDoor();
@@ -94,12 +88,18 @@ describe('verbs', () => {
     expect(rig.asked).toEqual([]);
   });
 
-  test('a word that is no kind', async () => {
+  test('a kind that discovery does not list is refused', async () => {
     const rig = new ScriptedDoor();
-    await expect(rig.client.get('foo', 'x')).rejects.toMatchObject({
+    rig.script = ({ answer }) => answer({ items: [] });
+    await expect(rig.clock.until(rig.client.get('foo', 'x'))).rejects.toMatchObject({
       code: 'UNSUPPORTED',
       message: 'the server doesn\'t have a resource type "foo"',
     });
+    await expect(rig.clock.until(rig.client.apply({ ...pod, kind: 'Foo' }))).rejects.toMatchObject({
+      code: 'UNSUPPORTED',
+      message: 'no matches for kind "Foo" in version "v1"',
+    });
+    expect(rig.asked.map(({ subject }) => subject)).toEqual(Array(2).fill('troupe.dev.api.get.kinds._._'));
   });
 });
 
