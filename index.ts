@@ -27,7 +27,7 @@ export { type Agent, type AgentOptions, startAgent } from './actors/node/agent/a
 export { startNatsServer } from './daemon/nats-server/index.ts';
 export { Cluster, type ClusterOptions, type NatsTarget, startCluster } from './library/cluster.ts';
 export { type ConnectOptions, connect, type HostKindsOptions, hostKinds } from './library/connect.ts';
-export { type SimulatedNodeOptions, startSimulatedNode } from './library/simulated-node.ts';
+export { type SimulatedNodeOptions, simulatedDrivers, startSimulatedNode } from './library/simulated-node.ts';
 export type { ActorRef, TypedKind } from './messaging/client/handle.ts';
 export {
   Client,
@@ -36,7 +36,7 @@ export {
   type RemoteProcess,
 } from './messaging/client/index.ts';
 export type * from './messaging/client/types.ts';
-export { memoryNetwork, seededRandom } from './messaging/memory/index.ts';
+export { ManualClock, memoryNetwork, seededRandom } from './messaging/memory/index.ts';
 export { connectNats } from './messaging/nats/index.ts';
 export type { Bus, Clock, Random, Store, Trace, World } from './messaging/ports.ts';
 export { silentTrace, systemClock, systemRandom } from './messaging/system/index.ts';

@@ -95,6 +95,8 @@ export interface StartHostOptions
 
 export interface RunningHost extends AsyncDisposable {
   readonly kernel: Host;
+  /** The address and port ranges that the cluster was created with. */
+  readonly ranges: ServiceRanges;
   /** Hands its actors over to the other hosts, then stops. */
   stop(): Promise<void>;
   /** Stops immediately without a handover, to simulate a crash. */
@@ -140,7 +142,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   kernel.stopped.addEventListener('abort', kinds.crash);
   const stop = () => kinds.stop().finally(() => kernel.stop());
   const crash = () => kernel.crash();
-  return { kernel, stop, crash, [Symbol.asyncDispose]: stop };
+  return { kernel, ranges, stop, crash, [Symbol.asyncDispose]: stop };
 }
 
 /** What every cluster has from the beginning. */

@@ -98,6 +98,8 @@ export interface Plan {
   readonly services?: Partial<ServiceRanges>;
   readonly loadBalancerPool?: string;
   readonly clusterLimits?: { readonly maxReplicas?: number; readonly maxPods?: number };
+  /** Set if a program runs this cluster with `startCluster`. The plan then only serves `troupe down`. */
+  readonly embedded?: true;
   /** The flags that the next start inherits, as typed; absent in plans of earlier releases. */
   readonly flags?: Readonly<Record<string, string | boolean | readonly string[]>>;
   /** Of the pod network, and of the pods' control groups. */

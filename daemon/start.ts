@@ -99,6 +99,8 @@ export async function bringUp(options: UpOptions): Promise<Up> {
 }
 
 function checkPlan({ directory }: Place, plan: Plan, former: Plan | undefined): void {
+  if (former?.embedded)
+    throw new UsageError(`${directory} belongs to an embedded cluster: choose another --directory`, 'up');
   if (former?.joined) {
     const { role, name } = former.joined;
     throw new UsageError(

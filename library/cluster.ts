@@ -1,95 +1,89 @@
 // A whole cluster inside one process: hosts, nodes and a client, on a bus in memory or on NATS. For programs that embed
 // Troupe and for tests; each host and node has a connection of its own, so that nothing works only locally.
 import { type RunningHost, startHost } from '../actors/host.ts';
-import { KERNEL_LIMITS, type KernelLimits } from '../actors/kernel/limits.ts';
-import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
-import type { Retention } from '../actors/kernel/store/retention.ts';
 import type { View } from '../actors/kernel/store/view.ts';
-import type { SimulatedImage } from '../actors/node/drivers/simulated/runtime-images.ts';
-import type { ServiceRanges } from '../actors/service/settled.ts';
-import { startNatsServer } from '../daemon/nats-server/index.ts';
+import type { Agent } from '../actors/node/agent/agent.ts';
+import type { EmbeddedMachine } from '../daemon/embedded-machine.ts';
 import { Client } from '../messaging/client/index.ts';
 import { keyOf } from '../messaging/identity.ts';
-import { memoryNetwork } from '../messaging/memory/index.ts';
-import { connectNats } from '../messaging/nats/index.ts';
-import type { Bus, Clock, Random, Store, Trace, World } from '../messaging/ports.ts';
+import { ManualClock, seededRandom } from '../messaging/memory/index.ts';
+import type { Bus, Clock, Random, World } from '../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
+import { TroupeError } from '../schemas/errors.ts';
+import { type ClusterOptions, checkClusterOptions } from './cluster-options.ts';
 import { type SimulatedNode, startSimulatedNode } from './simulated-node.ts';
+import { VirtualTime } from './virtual-time.ts';
+import { wire } from './wiring.ts';
 
-/** How to reach a NATS server. */
-export interface NatsTarget {
-  readonly servers: string | readonly string[];
-  readonly user?: string;
-  readonly pass?: string;
-}
-
-export interface ClusterOptions {
-  /** Name of the cluster. Default `dev`. */
-  readonly cluster?: string;
-  /** Simulated nodes, named `n1`, `n2`, … Default 1. */
-  readonly nodes?: number;
-  /** Number of in-process hosts that share the actors. Default 1. */
-  readonly hosts?: number;
-  /** Containers are simulated; for real ones run `troupe up` and {@link connect}. */
-  readonly runtime?: 'simulated';
-  /**
-   * The message bus and store: `memory` (default; needs no server and persists nothing), `embedded` (a private
-   * nats-server in `directory`), or your own server.
-   */
-  readonly nats?: 'memory' | 'embedded' | NatsTarget;
-  /** Private directory of the embedded server. */
-  readonly directory?: string;
-  /** Behaviour of images on the simulated nodes. Containers of unlisted images run until stopped. */
-  readonly images?: Readonly<Record<string, SimulatedImage>>;
-  /** Custom kinds to serve in addition to the built-in ones. */
-  readonly definitions?: readonly ActorDefinition[];
-  /** IP and port ranges to allocate from; fixed when the cluster is created. */
-  readonly services?: Partial<ServiceRanges>;
-  /** Load balancer IPs, as comma-separated CIDRs or ranges. */
-  readonly loadBalancerPool?: string;
-  /** How much history the store keeps. Default for a new cluster: one hour and 256 MiB. */
-  readonly historyRetention?: Retention;
-  /** Limits of the hosts, such as `maxReplicas` and `maxPods`. */
-  readonly limits?: Partial<KernelLimits>;
-  readonly clock?: Clock;
-  readonly random?: Random;
-  readonly trace?: Trace;
-}
-
-/** Gives each part of the cluster a connection of its own. */
-interface Wiring {
-  connect(name: string): Promise<{ bus: Bus; store: Store; close(): Promise<void> }>;
-  close(): Promise<void>;
-}
+export type { ClusterOptions } from './cluster-options.ts';
+export type { NatsTarget } from './wiring.ts';
 
 type Closer = () => Promise<void>;
+
+interface Parts {
+  readonly hosts: readonly RunningHost[];
+  readonly nodes: readonly SimulatedNode[];
+  readonly closers: Closer[];
+  readonly time?: VirtualTime;
+  readonly kubeconfigPath?: string;
+}
 
 /** A running cluster. It is also a {@link Client} of that cluster. */
 export class Cluster extends Client {
   readonly hosts: readonly RunningHost[];
+  /** The simulated nodes. Empty with `runtime: 'containerd'`. */
   readonly nodes: readonly SimulatedNode[];
-  readonly #closers: Closer[];
+  override readonly clock: Clock;
+  readonly #parts: Parts;
+  #closed: Promise<void> | undefined;
 
-  constructor(
-    client: { bus: Bus; clock: Clock; random: Random; cluster: string },
-    parts: { hosts: readonly RunningHost[]; nodes: readonly SimulatedNode[]; closers: Closer[] },
-  ) {
-    super(client);
+  constructor(client: { bus: Bus; clock: Clock; random: Random; cluster: string }, parts: Parts) {
+    super({ ...client, ...parts.time?.clientPorts(client.bus) });
+    // A wait that skipped ahead would time out before an HTTPS client had a chance to act.
+    this.clock = parts.time && !parts.kubeconfigPath ? parts.time.waitClock : client.clock;
     this.hosts = parts.hosts;
     this.nodes = parts.nodes;
-    this.#closers = parts.closers;
+    this.#parts = parts;
+  }
+
+  /**
+   * The path of an administrator's kubeconfig, which `close` deletes. Errors: `BAD_REQUEST` without `api: true`,
+   * because a tool that is given no path would use the developer's own cluster.
+   */
+  get kubeconfigPath(): string {
+    if (this.#parts.kubeconfigPath) return this.#parts.kubeconfigPath;
+    throw new TroupeError('BAD_REQUEST', 'kubeconfigPath requires startCluster({ api: true })');
+  }
+
+  /**
+   * Moves virtual time forward by milliseconds or by a duration such as `1h30m`, and runs everything that falls due.
+   * Errors: `BAD_REQUEST` for an invalid duration, and in real time.
+   */
+  async advance(duration: number | string): Promise<void> {
+    if (this.#parts.time) return this.#parts.time.advance(duration);
+    throw new TroupeError('BAD_REQUEST', 'advance requires startCluster({ time: "virtual" })');
   }
 
   /** Stops nodes, hosts and connections in reverse start order. */
   override async close(): Promise<void> {
     await super.close();
-    for (let closer = this.#closers.pop(); closer; closer = this.#closers.pop()) await closer();
+    this.#closed ??= closeAll(this.#parts);
+    await this.#closed;
   }
 }
 
+/** Runs every closer, even after one has failed, and throws the first error. */
+async function closeAll({ closers, time }: Pick<Parts, 'closers' | 'time'>): Promise<void> {
+  const errors: unknown[] = [];
+  for (let closer = closers.pop(); closer; closer = closers.pop()) {
+    await (time ? time.during(closer()) : closer()).catch((error: unknown) => errors.push(error));
+  }
+  if (errors.length > 0) throw errors[0];
+}
+
 /**
- * Starts a cluster in this process and resolves when it accepts pods. Errors: `SETUP` if `nats` is `embedded`
- * and nats-server is not installed; `UNAVAILABLE` if the server does not respond.
+ * Starts a cluster in this process and resolves when it accepts pods. Errors: `BAD_REQUEST` for an invalid or
+ * unknown option; `SETUP` if nats-server or containerd cannot be started; `UNAVAILABLE` if NATS does not respond.
  *
  * @example
  * ```ts
@@ -99,72 +93,107 @@ export class Cluster extends Client {
  * ```
  */
 export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
-  const { cluster = 'dev', trace = silentTrace, clock = systemClock(), random = systemRandom() } = options;
-  const wiring = await wire(options, { clock, random, trace });
-  const closers: Closer[] = [() => wiring.close()];
-  const worldOf = async (name: string): Promise<World> => {
-    const { bus, store, close } = await wiring.connect(name);
-    closers.push(close);
-    return { clock, random: random.fork(name), bus, store, trace };
-  };
+  checkClusterOptions(options);
+  const { cluster = 'dev', trace = silentTrace, seed } = options;
+  const source = options.clock ?? (options.time === 'virtual' ? new ManualClock() : systemClock());
+  const time = source instanceof ManualClock ? VirtualTime.of(source) : undefined;
+  const clock = time?.clock ?? source;
+  const random = options.random ?? (seed === undefined ? systemRandom() : seededRandom(seed));
+  const closers: Closer[] = [];
   try {
-    const hosts: RunningHost[] = [];
-    for (let index = 1; index <= (options.hosts ?? 1); index += 1) {
-      const world = await worldOf(`h${index}`);
-      const { definitions, services, loadBalancerPool } = options;
-      const host = await startHost({
-        world,
+    let machine: EmbeddedMachine | undefined;
+    if (options.runtime === 'containerd') {
+      const { openMachine } = await import('../daemon/embedded-machine.ts');
+      const isEphemeral = (options.nats ?? 'memory') === 'memory';
+      machine = await openMachine({
+        ...options,
+        directory: options.directory!,
         cluster,
-        name: `h${index}`,
-        definitions,
-        limits: options.limits,
-        historyRetention: options.historyRetention,
-        services,
-        loadBalancerPool,
+        isEphemeral,
+        clock,
+        trace,
       });
-      closers.push(() => host.stop());
-      hosts.push(host);
+      closers.push(machine.close);
     }
-    const nodes = await startNodes(
-      options.nodes ?? 1,
-      { cluster, images: options.images },
-      worldOf,
-      closers,
-      hosts,
+    const directory = machine?.natsDirectory ?? options.directory;
+    const wiring = await wire({ ...options, directory }, { clock, random, trace });
+    closers.push(() => wiring.close());
+    const worldOf = async (name: string): Promise<World> => {
+      const { bus, store, close } = await wiring.connect(name);
+      closers.push(close);
+      return { clock, random: random.fork(name), bus, store, trace };
+    };
+    const starting = startMembers(options, { cluster, worldOf, closers, machine });
+    const members = await (time?.during(starting) ?? starting);
+    let kubeconfigPath: string | undefined;
+    if (options.api) {
+      const { serveOnLoopback } = await import('../daemon/gateway/loopback.ts');
+      const api = await serveOnLoopback(cluster, await worldOf('gateway'));
+      closers.push(api.close);
+      if (time) closers.push(time.followRealTime());
+      kubeconfigPath = api.kubeconfigPath;
+    }
+    return new Cluster(
+      { ...(await worldOf('client')), cluster },
+      { ...members, closers, time, kubeconfigPath },
     );
-    const { bus } = await worldOf('client');
-    return new Cluster({ bus, clock, random: random.fork('client'), cluster }, { hosts, nodes, closers });
   } catch (error) {
-    for (let closer = closers.pop(); closer; closer = closers.pop()) await closer().catch(() => {});
+    await closeAll({ closers, time }).catch(() => {});
     throw error;
   }
 }
 
-async function startNodes(
-  count: number,
-  options: { cluster: string; images: ClusterOptions['images'] },
-  worldOf: (name: string) => Promise<World>,
-  closers: Closer[],
-  hosts: readonly RunningHost[],
-): Promise<SimulatedNode[]> {
-  const shards = hosts[0]?.kernel.limits.shards ?? KERNEL_LIMITS.shards;
-  const notes = hosts[0]?.kernel.notes;
+interface Startup {
+  readonly cluster: string;
+  readonly worldOf: (name: string) => Promise<World>;
+  readonly closers: Closer[];
+  readonly machine: EmbeddedMachine | undefined;
+}
+
+/** Starts the hosts, then the nodes, and waits until the nodes are Ready. */
+async function startMembers(
+  options: ClusterOptions,
+  { cluster, worldOf, closers, machine }: Startup,
+): Promise<Pick<Parts, 'hosts' | 'nodes'>> {
+  const { definitions, limits, historyRetention, services, loadBalancerPool, images } = options;
+  const settings = { cluster, definitions, limits, historyRetention, services, loadBalancerPool };
+  const hosts: RunningHost[] = [];
+  for (let index = 1; index <= (options.hosts ?? 1); index += 1) {
+    const host = await startHost({ ...settings, name: `h${index}`, world: await worldOf(`h${index}`) });
+    closers.push(() => host.stop());
+    hosts.push(host);
+  }
+  const { kernel, ranges } = hosts[0]!;
+  const shared = { cluster, shards: kernel.limits.shards, note: kernel.notes.note.bind(kernel.notes) };
+  const untilReady = async (started: readonly { agent: Agent }[]): Promise<void> => {
+    await Promise.all(started.map(({ agent }) => agent.ready));
+    await Promise.all(hosts.map((host) => seenReady(host.kernel.view, started)));
+  };
+  if (machine) {
+    const real = await machine.startNode({
+      ...shared,
+      podNetwork: ranges.podNetwork,
+      world: await worldOf('n1'),
+    });
+    closers.push(() => real.stop({ drain: false }));
+    await machine.inTime(untilReady([real]));
+    return { hosts, nodes: [] };
+  }
   const nodes: SimulatedNode[] = [];
-  for (let index = 1; index <= count; index += 1) {
+  for (let index = 1; index <= (options.nodes ?? 1); index += 1) {
     const node = `n${index}`;
-    const world = await worldOf(node);
-    const note = notes && ((...args: Parameters<typeof notes.note>) => notes.note(...args));
-    const started = await startSimulatedNode({ world, node, shards, note, ...options });
-    closers.push(() => started.agent.stop({ leavePods: true }));
+    const started = await startSimulatedNode({ ...shared, world: await worldOf(node), node, images });
+    closers.push(() =>
+      started.agent.stop({ leavePods: true }).finally(() => started.machine.runtime.close()),
+    );
     nodes.push(started);
   }
-  await Promise.all(nodes.map(({ agent }) => agent.ready));
-  await Promise.all(hosts.map(({ kernel }) => seenReady(kernel.view, nodes)));
-  return nodes;
+  await untilReady(nodes);
+  return { hosts, nodes };
 }
 
 /** Resolves when a host's view shows every node Ready, so that the first pod finds them. */
-async function seenReady(view: View, nodes: readonly SimulatedNode[]): Promise<void> {
+async function seenReady(view: View, nodes: readonly { agent: Agent }[]): Promise<void> {
   const missing = () => nodes.filter(({ agent }) => !isReady(view, agent.node));
   if (missing().length === 0) return;
   await new Promise<void>((resolve) => {
@@ -182,27 +211,4 @@ function isReady(view: View, node: string): boolean {
     | { conditions?: { type: string; status: string }[] }
     | undefined;
   return status?.conditions?.some(({ type, status: value }) => type === 'Ready' && value === 'True') ?? false;
-}
-
-async function wire(
-  options: ClusterOptions,
-  ports: { clock: Clock; random: Random; trace: Trace },
-): Promise<Wiring> {
-  const { nats = 'memory' } = options;
-  if (nats === 'memory') {
-    const network = memoryNetwork({ ...ports, deliveriesPerTurn: 1_000 });
-    const connect = async (name: string) => {
-      const bus = network.bus(name);
-      return { bus, store: network.store(name), close: () => bus.close() };
-    };
-    return { connect, close: async () => {} };
-  }
-  if (nats !== 'embedded') {
-    return { connect: (name) => connectNats({ ...nats, ...ports, name }), close: async () => {} };
-  }
-  if (options.directory === undefined) throw new TypeError('nats: "embedded" needs a directory');
-  const { directory, cluster = 'dev' } = options;
-  const server = await startNatsServer({ directory, name: `troupe-${cluster}`, ...ports });
-  const target = { servers: server.url, ...server.credentials };
-  return { connect: (name) => connectNats({ ...target, ...ports, name }), close: () => server.stop() };
 }

@@ -1,6 +1,6 @@
 // A simulated node: the real agent on a runtime and a disk in memory. Everything but the containers is as on a
 // machine.
-import { type Agent, startAgent } from '../actors/node/agent/agent.ts';
+import { type Agent, type AgentOptions, startAgent } from '../actors/node/agent/agent.ts';
 import type { NodeCapacity } from '../actors/node/agent/promises.ts';
 import type { Note } from '../actors/node/agent/scope.ts';
 import { MemoryNameSockets } from '../actors/node/drivers/dns/memory-sockets.ts';
@@ -56,12 +56,20 @@ export interface SimulatedNode {
 export async function startSimulatedNode(options: SimulatedNodeOptions): Promise<SimulatedNode> {
   const { world, cluster, node, shards, note, labels } = options;
   const machine = options.machine ?? machineOf(options);
-  const { runtime, files, volumes, names } = machine;
+  const drivers = simulatedDrivers({ ...options, machine });
+  return { agent: await startAgent({ ...drivers, world, cluster, node, shards, note, labels }), machine };
+}
+
+type DriverOptions = Omit<SimulatedNodeOptions, 'cluster' | 'shards' | 'note' | 'labels'>;
+
+/** The options of {@link startAgent} that describe a machine, all simulated. Replace those that you implement. */
+export function simulatedDrivers(
+  options: DriverOptions,
+): Omit<AgentOptions, 'world' | 'cluster' | 'node' | 'shards'> {
+  const { world, node } = options;
+  const { runtime, files, volumes, names } = options.machine ?? machineOf(options);
   const address = options.address ?? '127.0.0.1';
-  const agent = await startAgent({
-    world,
-    cluster,
-    node,
+  return {
     runtime,
     files,
     volumes,
@@ -69,9 +77,6 @@ export async function startSimulatedNode(options: SimulatedNodeOptions): Promise
     prober: runtime.prober,
     names,
     requests: memoryRequests(world.clock, (asked) => simulatedAnswer(runtime.prober, asked)),
-    shards,
-    note,
-    labels,
     capacity: options.capacity ?? SIMULATED_CAPACITY,
     addresses: [
       { type: 'InternalIP', address },
@@ -80,8 +85,7 @@ export async function startSimulatedNode(options: SimulatedNodeOptions): Promise
     // Its containers end with this process, so that whoever starts it anew is the same machine.
     identity: { id: `simulated/${node}` },
     onPodCIDR: (cidr) => runtime.usePodCIDR(cidr),
-  });
-  return { agent, machine };
+  };
 }
 
 /** Simulated containers answer requests as they answer probes, whatever the method and the body. */
@@ -92,7 +96,7 @@ async function simulatedAnswer(prober: Prober, asked: PodRequest): Promise<PodAn
   return { status: answer.status, headers: {}, body: new TextEncoder().encode(answer.body) };
 }
 
-function machineOf({ world, images, latencyMs, fault }: SimulatedNodeOptions): SimulatedMachine {
+function machineOf({ world, images, latencyMs, fault }: DriverOptions): SimulatedMachine {
   const { clock, random } = world;
   const files = new MemoryFiles();
   const volumes = new MemoryVolumes();

@@ -1,6 +1,8 @@
 // Times as `describe` shows them, and durations as users give them.
 import { parseTimestamp } from '../../schemas/time.ts';
 
+export { parseDuration } from '../../schemas/time.ts';
+
 const SECOND = 1_000;
 const MINUTE = 60;
 
@@ -13,13 +15,4 @@ export function longTime(time: string | undefined, zoneMinutes: (ms: number) => 
   const away = Math.abs(zone);
   const digits = (number: number) => String(number).padStart(2, '0');
   return `${text} ${zone < 0 ? '-' : '+'}${digits(Math.floor(away / 60))}${digits(away % 60)}`;
-}
-
-/** `250ms`, `5s`, `1m`, `1h30m`, `30` (seconds) as milliseconds; undefined when it is none of these. */
-export function parseDuration(text: string): number | undefined {
-  if (/^\d+$/.test(text)) return Number(text) * SECOND;
-  const units: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
-  const parts = [...text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h)/g)];
-  if (parts.length === 0 || parts.map(([part]) => part).join('') !== text) return undefined;
-  return parts.reduce((sum, [, count, unit]) => sum + Number(count) * units[unit!]!, 0);
 }

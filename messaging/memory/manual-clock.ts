@@ -19,6 +19,7 @@ export class ManualClock implements Clock {
   #elapsedMs = 0;
   #orders = 0;
   #live = 0;
+  #movers = 0;
   readonly #heap = new Heap<Pending>(before);
 
   constructor(startMs: number = START_MS) {
@@ -71,13 +72,18 @@ export class ManualClock implements Clock {
 
   /** Moves time on, running every timer that falls due, those made on the way included. */
   async advance(ms: number): Promise<void> {
-    const until = this.#elapsedMs + ms;
-    await settled();
-    for (let next = this.#peek(); next && next.at <= until; next = this.#peek()) {
-      this.#runNext();
+    this.#movers += 1;
+    try {
+      const until = this.#elapsedMs + ms;
       await settled();
+      for (let next = this.#peek(); next && next.at <= until; next = this.#peek()) {
+        this.#runNext();
+        await settled();
+      }
+      this.#elapsedMs = Math.max(this.#elapsedMs, until);
+    } finally {
+      this.#movers -= 1;
     }
-    this.#elapsedMs = until;
   }
 
   /** Moves from timer to timer until the promise settles. Fails when it has not after `withinMs` of this clock. */
@@ -88,14 +94,24 @@ export class ManualClock implements Clock {
     };
     promise.then(close, close);
     const limit = this.#elapsedMs + withinMs;
-    await settled();
-    while (open) {
-      const next = this.#peek();
-      if (!next || next.at > limit) throw new Error(this.#stuck(next, withinMs));
-      this.#runNext();
+    this.#movers += 1;
+    try {
       await settled();
+      while (open) {
+        const next = this.#peek();
+        if (!next || next.at > limit) throw new Error(this.#stuck(next, withinMs));
+        this.#runNext();
+        await settled();
+      }
+    } finally {
+      this.#movers -= 1;
     }
     return promise;
+  }
+
+  /** Moves to the next timer and runs it, unless `advance` or `until` is already running timers. */
+  step(): void {
+    if (this.#movers === 0 && this.#peek()) this.#runNext();
   }
 
   #stuck(next: Pending | undefined, withinMs: number): string {

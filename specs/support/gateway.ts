@@ -51,7 +51,7 @@ export interface ClusterGateway extends SpecGateway {
 export async function startSpecGateway(
   options: ClusterOptions & { readonly limits?: Partial<GatewayLimits> } = {},
 ): Promise<ClusterGateway> {
-  const cluster = await startCluster({ nodes: 0, ...options });
+  const cluster = await startCluster({ nodes: 0, ...options, limits: undefined });
   const gateway = await gatewayOf(cluster, options.limits);
   const close = async () => {
     await gateway.stop();

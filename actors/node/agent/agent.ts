@@ -42,6 +42,10 @@ export interface AgentPod {
   readonly phase: string;
 }
 
+const REQUIRED_OPTIONS = 'world cluster node shards runtime files volumes storage capacity addresses'.split(
+  ' ',
+) as (keyof AgentOptions)[];
+
 export interface Agent {
   readonly node: string;
   /** Resolves when the node is registered and accepts pods; rejects if the agent is stopped first. */
@@ -57,12 +61,14 @@ export interface Agent {
  *
  * @example
  * ```ts
- * const shared = { world, cluster: 'dev', shards: 64 };
- * const agent = await startAgent({ ...shared, node: 'n1', runtime, files, volumes, capacity, addresses });
+ * const drivers = simulatedDrivers({ world, node: 'n1' });
+ * const agent = await startAgent({ ...drivers, world, cluster: 'dev', node: 'n1', shards: 64 });
  * await agent.ready;
  * ```
  */
 export async function startAgent(options: AgentOptions): Promise<Agent> {
+  const missing = REQUIRED_OPTIONS.filter((name) => options?.[name] === undefined);
+  if (missing.length > 0) throw new TypeError(`startAgent: missing options: ${missing.join(', ')}`);
   const agent = new RunningAgent(options);
   agent.start();
   return agent;

@@ -1,0 +1,112 @@
+// This machine as the node of an embedded cluster. The state directory has the layout and the plan of `troupe up`,
+// so that `troupe down` can clean up after a program that was killed.
+import { once } from 'node:events';
+import { readFile, rm } from 'node:fs/promises';
+import { createServer, type Server } from 'node:net';
+import { join } from 'node:path';
+import { type RealNode, type RealNodeOptions, startRealNode } from '../actors/node/agent/real.ts';
+import { removeRealNode } from '../actors/node/agent/real-removal.ts';
+import type { Clock, Trace } from '../messaging/ports.ts';
+import { ownFile } from '../messaging/system/index.ts';
+import { TroupeError } from '../schemas/errors.ts';
+import { preflight } from './checks/preflight.ts';
+import { makePlace, namesOf, type Place, type Plan, placeOf, readPlan, writePlan } from './place.ts';
+import { checkNamesAreFree, stateFiles } from './state-files.ts';
+
+const READY_MS = 60_000;
+
+export interface MachineOptions extends Partial<Pick<Plan, 'registryMirrors' | 'services'>> {
+  readonly directory: string;
+  readonly cluster: string;
+  /** The store is in memory, so the pods of an earlier run belong to no cluster. */
+  readonly isEphemeral: boolean;
+  readonly clock: Clock;
+  readonly trace: Trace;
+}
+
+export interface EmbeddedMachine {
+  readonly natsDirectory: string;
+  startNode(options: Pick<RealNodeOptions, 'world' | 'shards' | 'note' | 'podNetwork'>): Promise<RealNode>;
+  /** Bounds the wait for the node. Errors: `TIMEOUT`. */
+  inTime(ready: Promise<void>): Promise<void>;
+  /** Removes containers, containerd and the pod network. Images and persistent volumes stay. */
+  close(): Promise<void>;
+}
+
+/** Locks and prepares the directory. Errors: `SETUP`. */
+export async function openMachine(options: MachineOptions): Promise<EmbeddedMachine> {
+  if (process.platform !== 'linux' || process.getuid?.() !== 0) {
+    throw new TroupeError('SETUP', 'runtime: "containerd" requires root on Linux');
+  }
+  const { cluster, clock, trace, services, registryMirrors = {} } = options;
+  const { version } = JSON.parse(await readFile(ownFile('package.json'), 'utf8')) as { version: string };
+  const place = placeOf(options.directory);
+  const shared = { ...namesOf(place.directory), cluster, node: 'n1', registryMirrors };
+  const plan: Plan = {
+    ...shared,
+    services,
+    runtime: 'containerd',
+    embedded: true,
+    privateServer: true,
+    syncAlways: false,
+  };
+  const node = { ...shared, directory: place.node };
+  const removeNode = () => removeRealNode({ ...node, clock, keepImages: true });
+  const lock = await lockDirectory(place, plan);
+  try {
+    const former = readPlan(place);
+    checkOwner(place, plan, former);
+    if (former && options.isEphemeral) {
+      await removeNode();
+      const stale = stateFiles(place.directory, former).own.filter((path) => path.startsWith('node/agent/'));
+      for (const path of stale) await rm(join(place.directory, path), { recursive: true, force: true });
+    }
+    for (const warning of await preflight(place.directory, plan, clock)) trace.log('warn', warning);
+    writePlan(makePlace(place.directory), plan);
+  } catch (error) {
+    lock.close();
+    throw error;
+  }
+  let isStarted = false;
+  return {
+    natsDirectory: place.nats,
+    startNode(given) {
+      isStarted = true;
+      return startRealNode({ ...given, ...node, version: `v${version}` });
+    },
+    inTime: (ready) =>
+      new Promise((resolve, reject) => {
+        const message = `node ${plan.node} was not Ready within ${READY_MS} ms; run "troupe doctor"`;
+        const timer = clock.after(READY_MS, () => reject(new TroupeError('TIMEOUT', message)));
+        ready.finally(() => timer.cancel()).then(resolve, reject);
+      }),
+    async close() {
+      try {
+        // A start that failed earlier, such as on an unreachable NATS, leaves containers for the next one to adopt.
+        if (isStarted) await removeNode();
+      } finally {
+        lock.close();
+      }
+    },
+  };
+}
+
+function checkOwner({ directory }: Place, plan: Plan, former: Plan | undefined): void {
+  if (!former) checkNamesAreFree(directory, plan);
+  else if (!former.embedded || former.cluster !== plan.cluster) {
+    const owner = former.embedded ? `the cluster "${former.cluster}"` : 'a cluster of the troupe command';
+    throw new TroupeError('SETUP', `${directory} belongs to ${owner}: choose another directory`);
+  }
+}
+
+/** The lock is an abstract socket, which the kernel releases when the process exits. */
+async function lockDirectory({ directory }: Place, { bridge }: Plan): Promise<Server> {
+  const server = createServer((socket) => socket.destroy()).unref();
+  await once(server.listen({ path: `\0troupe-embedded-${bridge}`, exclusive: true }), 'listening').catch(
+    (cause: NodeJS.ErrnoException) => {
+      if (cause.code !== 'EADDRINUSE') throw cause;
+      throw new TroupeError('SETUP', `${directory} is in use by another cluster`, { cause });
+    },
+  );
+  return server;
+}

@@ -1,0 +1,160 @@
+// The options of `startCluster` and their validation, which runs before anything is started.
+import { KERNEL_LIMITS, type KernelLimits } from '../actors/kernel/limits.ts';
+import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
+import { checkedRetention, type Retention } from '../actors/kernel/store/retention.ts';
+import {
+  imageReference,
+  type SimulatedImage,
+  type SimulatedRun,
+} from '../actors/node/drivers/simulated/runtime-images.ts';
+import { poolConfig } from '../actors/service/balancer/config.ts';
+import { rangesToSettle, type ServiceRanges } from '../actors/service/settled.ts';
+import { ManualClock } from '../messaging/memory/index.ts';
+import type { Clock, Random, Trace } from '../messaging/ports.ts';
+import {
+  atLeast,
+  fields,
+  integer,
+  isRecord,
+  mapOf,
+  must,
+  ofType,
+  oneOf,
+  type Rule,
+  refuse,
+  text,
+  withMethods,
+} from './option-rules.ts';
+import type { NatsTarget } from './wiring.ts';
+
+export interface ClusterOptions {
+  /** Name of the cluster. Default `dev`. */
+  readonly cluster?: string;
+  /** Simulated nodes, named `n1`, `n2`, … Default 1. */
+  readonly nodes?: number;
+  /** Number of in-process hosts that share the actors. Default 1. */
+  readonly hosts?: number;
+  /** Default `simulated`. `containerd` runs real containers on one node, and requires Linux, root and `directory`. */
+  readonly runtime?: 'simulated' | 'containerd';
+  /** With `containerd`: mirror URLs by registry name, such as `docker.io`, or `_default` for all registries. */
+  readonly registryMirrors?: Readonly<Record<string, string>>;
+  /** Serves the Kubernetes API on a free loopback port, and sets `cluster.kubeconfigPath`. */
+  readonly api?: boolean;
+  /** Default `real`. `virtual` time starts at 2026-01-01T00:00:00Z and moves with `advance` and with waits. */
+  readonly time?: 'real' | 'virtual';
+  /** Seeds generated names, UIDs and jitter. In virtual time, the same seed repeats the same run. */
+  readonly seed?: number | string;
+  /**
+   * The message bus and store: `memory` (default; needs no server and persists nothing), `embedded` (a private
+   * nats-server in `directory`), or your own server.
+   */
+  readonly nats?: 'memory' | 'embedded' | NatsTarget;
+  /** State directory of the embedded server and of containerd. */
+  readonly directory?: string;
+  /** Behaviour of images on the simulated nodes. Containers of unlisted images run until stopped. */
+  readonly images?: Readonly<Record<string, SimulatedImage>>;
+  /** Custom kinds to serve in addition to the built-in ones. */
+  readonly definitions?: readonly ActorDefinition[];
+  /** IP and port ranges to allocate from; fixed when the cluster is created. */
+  readonly services?: Partial<ServiceRanges>;
+  /** Load balancer IPs, as comma-separated CIDRs or ranges. */
+  readonly loadBalancerPool?: string;
+  /** How much history the store keeps. Default for a new cluster: one hour and 256 MiB. */
+  readonly historyRetention?: Retention;
+  /** Limits of the hosts, such as `maxReplicas` and `maxPods`. */
+  readonly limits?: Partial<KernelLimits>;
+  /** A `ManualClock` selects virtual time on that clock. */
+  readonly clock?: Clock;
+  readonly random?: Random;
+  readonly trace?: Trace;
+}
+
+const RUN = fields<SimulatedRun>({
+  exitAfterMs: atLeast(0),
+  exitCode: ofType('number'),
+  isOutOfMemory: ofType('boolean'),
+  startError: ofType('string'),
+  ignoresTerm: ofType('boolean'),
+  termMs: atLeast(0),
+  termExitCode: ofType('number'),
+  writableBytes: atLeast(0),
+  log: must('an array of lines', Array.isArray),
+  writes: mapOf(ofType('string')),
+  exec: ofType('function'),
+  attached: ofType('function'),
+  ports: mapOf(ofType('function')),
+  serve: ofType('function'),
+});
+
+const IMAGE = fields<SimulatedImage>({
+  exists: ofType('boolean'),
+  sizeBytes: atLeast(0),
+  pullMs: atLeast(0),
+  pullError: ofType('string', 'function'),
+  password: ofType('string'),
+  run: (value, path) => typeof value === 'function' || RUN(value, path),
+});
+
+const RULES: Record<keyof ClusterOptions, Rule> = {
+  cluster: text,
+  nodes: integer(0),
+  hosts: integer(1),
+  runtime: oneOf('simulated', 'containerd'),
+  registryMirrors: mapOf(
+    must('an http or https URL', (url) => /^https?:\/\//.test(String(url)) && URL.canParse(String(url))),
+    must('a registry name', (name) => /^\w[\w.:-]*$/.test(String(name))),
+  ),
+  api: ofType('boolean'),
+  time: oneOf('real', 'virtual'),
+  seed: must('a number or a string', (seed) => typeof seed === 'string' || Number.isFinite(seed)),
+  nats: must(
+    '"memory", "embedded" or an object such as { servers }',
+    (nats) => nats === 'memory' || nats === 'embedded' || isRecord(nats),
+  ),
+  directory: text,
+  images: mapOf(
+    IMAGE,
+    must('a valid image name', (name) => imageReference(String(name)) !== undefined),
+  ),
+  definitions: must(
+    'an array of results of defineKind',
+    (all) => Array.isArray(all) && all.every((one) => isRecord(one?.kind)),
+  ),
+  services: fields<ServiceRanges>({ network: text, nodePorts: text, podNetwork: text }),
+  loadBalancerPool: ofType('string'),
+  historyRetention: (retention) => checkedRetention(retention as Retention),
+  limits: fields({
+    ...Object.fromEntries(Object.keys(KERNEL_LIMITS).map((name) => [name, atLeast(0)])),
+    shards: integer(1),
+    heartbeatMs: atLeast(1),
+  }),
+  clock: withMethods('now', 'monotonic', 'after', 'sleep'),
+  random: withMethods('next', 'below', 'uuid', 'token', 'fork'),
+  trace: withMethods('log', 'with'),
+};
+
+/** Errors: `BAD_REQUEST`, which names the option. */
+export function checkClusterOptions(options: ClusterOptions): void {
+  fields(RULES)(options, 'options');
+  rangesToSettle(options.services);
+  if (options.loadBalancerPool !== undefined) poolConfig(options.loadBalancerPool);
+  const { time, clock, seed, nats = 'memory', nodes = 1 } = options;
+  const isReal = options.runtime === 'containerd';
+  const isVirtual = time === 'virtual' || clock instanceof ManualClock;
+  const conflicts: [found: unknown, option: string, reason: string][] = [
+    [time && clock, 'time', 'cannot be combined with clock'],
+    [seed !== undefined && options.random, 'seed', 'cannot be combined with random'],
+    [
+      seed !== undefined && nats !== 'memory',
+      'seed',
+      'requires nats: "memory"; a restart would repeat stored UIDs',
+    ],
+    [isVirtual && nats !== 'memory', 'nats', 'must be "memory" in virtual time'],
+    [isVirtual && isReal, 'runtime', 'must be "simulated" in virtual time'],
+    [isReal && !options.directory, 'directory', 'is required with runtime: "containerd"'],
+    [isReal && nodes !== 1, 'nodes', 'must be 1 with runtime: "containerd"'],
+    [isReal && options.images, 'images', 'requires runtime: "simulated"'],
+    [!isReal && options.registryMirrors, 'registryMirrors', 'requires runtime: "containerd"'],
+  ];
+  for (const [found, option, reason] of conflicts) if (found) refuse(`options.${option}`, reason);
+}

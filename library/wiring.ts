@@ -1,0 +1,42 @@
+// Connects the parts of an embedded cluster to its bus and store: in memory, on a private nats-server or on the user's.
+import { startNatsServer } from '../daemon/nats-server/index.ts';
+import { memoryNetwork } from '../messaging/memory/index.ts';
+import { connectNats } from '../messaging/nats/index.ts';
+import type { Bus, Clock, Random, Store, Trace } from '../messaging/ports.ts';
+import type { ClusterOptions } from './cluster-options.ts';
+
+/** How to reach a NATS server. */
+export interface NatsTarget {
+  readonly servers: string | readonly string[];
+  readonly user?: string;
+  readonly pass?: string;
+}
+
+/** Gives each part of the cluster a connection of its own. */
+interface Wiring {
+  connect(name: string): Promise<{ bus: Bus; store: Store; close(): Promise<void> }>;
+  close(): Promise<void>;
+}
+
+export async function wire(
+  options: ClusterOptions,
+  ports: { clock: Clock; random: Random; trace: Trace },
+): Promise<Wiring> {
+  const { nats = 'memory' } = options;
+  if (nats === 'memory') {
+    const network = memoryNetwork({ ...ports, deliveriesPerTurn: 1_000 });
+    const connect = async (name: string) => {
+      const bus = network.bus(name);
+      return { bus, store: network.store(name), close: () => bus.close() };
+    };
+    return { connect, close: async () => {} };
+  }
+  if (nats !== 'embedded') {
+    return { connect: (name) => connectNats({ ...nats, ...ports, name }), close: async () => {} };
+  }
+  if (options.directory === undefined) throw new TypeError('nats: "embedded" needs a directory');
+  const { directory, cluster = 'dev' } = options;
+  const server = await startNatsServer({ directory, name: `troupe-${cluster}`, ...ports });
+  const target = { servers: server.url, ...server.credentials };
+  return { connect: (name) => connectNats({ ...target, ...ports, name }), close: () => server.stop() };
+}

@@ -1,0 +1,80 @@
+// `startCluster({ runtime: 'containerd' })` with real containers, from a registry on loopback.
+import { execFile } from 'node:child_process';
+import { mkdtemp, readdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { type Cluster, type ClusterOptions, startCluster } from '../../index.ts';
+import { busybox, containerPids, leftovers, startMirror, troupe } from '../support/real-cluster.ts';
+
+let mirror: Awaited<ReturnType<typeof startMirror>>;
+let directory: string;
+let options: ClusterOptions;
+
+beforeAll(async () => {
+  mirror = await startMirror();
+});
+afterAll(() => mirror.stop());
+beforeEach(async () => {
+  directory = await mkdtemp('/tmp/troupe-spec-');
+  options = { runtime: 'containerd', directory, registryMirrors: { _default: mirror.url } };
+});
+afterEach(async () => {
+  const { code } = await troupe(['down', '--directory', directory]);
+  expect({ code, left: await leftovers(directory) }).toEqual({ code: 0, left: [] });
+});
+
+/** Runs a program that starts a pod and then closes the cluster or exits. Resolves to the pod's UID. */
+async function program(given: ClusterOptions, ending: 'close' | 'crash'): Promise<string> {
+  const source = `
+    import { startCluster } from 'troupe';
+    const cluster = await startCluster(${JSON.stringify(given)});
+    await cluster.apply(${JSON.stringify(busybox('sleeper', ['sleep', '600']))});
+    console.log((await cluster.pod('sleeper').until((pod) => pod.status?.phase === 'Running')).metadata.uid);
+    ${ending === 'close' ? 'await cluster.close()' : 'process.exit(0)'}`;
+  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', source], {
+    timeout: 90_000,
+  });
+  return stdout.trim();
+}
+
+async function compute(cluster: Cluster): Promise<string> {
+  await cluster.apply(busybox('sum', ['sh', '-c', 'echo $((6 * 7))'], { restartPolicy: 'Never' }));
+  await cluster.pod('sum').until((pod) => pod.status?.phase === 'Succeeded');
+  let log = '';
+  for await (const bytes of cluster.logs('sum')) log += Buffer.from(bytes);
+  return log;
+}
+
+test('close leaves only the directory, which one cluster at a time can use again', async () => {
+  await program(options, 'close');
+  expect(await leftovers(directory)).toEqual([`directory ${directory}`]);
+  expect((await troupe(['up', '--detach', '--directory', directory])).stderr).toContain(
+    'belongs to an embedded cluster',
+  );
+  await using cluster = await startCluster(options);
+  await expect(startCluster(options)).rejects.toThrow('is in use by another cluster');
+  expect(await compute(cluster)).toBe('42\n');
+}, 180_000);
+
+test('with a persistent store, the next start adopts the containers of a crashed program', async () => {
+  const uid = await program({ ...options, nats: 'embedded' }, 'crash');
+  const pids = await containerPids(directory, uid);
+  expect(pids).not.toEqual([]);
+  await using cluster = await startCluster({ ...options, nats: 'embedded' });
+  expect(await compute(cluster)).toBe('42\n');
+  expect(await containerPids(directory, uid)).toEqual(pids);
+}, 180_000);
+
+test('with a store in memory, the next start or troupe down removes them', async () => {
+  const first = await program(options, 'crash');
+  const second = await program(options, 'crash');
+  expect(await containerPids(directory, first)).toEqual([]);
+  expect(await containerPids(directory, second)).not.toEqual([]);
+}, 180_000);
+
+test('the directory of troupe up is refused and left unchanged', async () => {
+  await writeFile(join(directory, 'up.json'), JSON.stringify({ cluster: 'dev', bridge: 'unused' }));
+  await expect(startCluster(options)).rejects.toThrow('belongs to a cluster of the troupe command');
+  expect(await readdir(directory)).toEqual(['up.json']);
+  await rm(directory, { recursive: true });
+});
