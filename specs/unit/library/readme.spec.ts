@@ -74,9 +74,10 @@ test.each([
   'the program in %s compiles, runs and prints what is expected',
   async (document, expected) => {
     const programs = programsOf(document);
-    expect(programs).toHaveLength(1);
+    // All are compiled. The later programs of the embedding guide run in system/embedded-api.spec.ts.
+    expect(programs).toHaveLength(document.endsWith('embedding.md') ? 4 : 1);
     const name = document.replace(/\W/g, '-');
-    writeFileSync(join(folder, `${name}.ts`), programs[0]!);
+    for (const [index, text] of programs.entries()) writeFileSync(join(folder, `${name}-${index}.ts`), text);
     await run(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', folder], folder);
     const { code } = transformSync(programs[0]!.replace("'troupe'", "'./troupe/index.js'"), {
       jsc: { target: 'es2022', parser: { syntax: 'typescript' } },
