@@ -11,6 +11,7 @@ import type { Bus, Clock, Random, World } from '../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { type ClusterOptions, checkClusterOptions } from './cluster-options.ts';
+import { scopedClock } from './scoped-clock.ts';
 import { type SimulatedNode, startSimulatedNode } from './simulated-node.ts';
 import { VirtualTime } from './virtual-time.ts';
 import { wire } from './wiring.ts';
@@ -182,10 +183,10 @@ async function startMembers(
   const nodes: SimulatedNode[] = [];
   for (let index = 1; index <= (options.nodes ?? 1); index += 1) {
     const node = `n${index}`;
-    const started = await startSimulatedNode({ ...shared, world: await worldOf(node), node, images });
-    closers.push(() =>
-      started.agent.stop({ leavePods: true }).finally(() => started.machine.runtime.close()),
-    );
+    const world = await worldOf(node);
+    const clock = scopedClock(world.clock);
+    const started = await startSimulatedNode({ ...shared, world: { ...world, clock }, node, images });
+    closers.push(() => started.agent.stop({ leavePods: true }).finally(clock.cancelAll));
     nodes.push(started);
   }
   await untilReady(nodes);

@@ -96,3 +96,23 @@ test('clusters start on a shared ManualClock, which the test can also move', asy
     startTime: expect.stringMatching(/^2030-06-01T00:00/),
   });
 });
+
+test('close leaves no timer of a container or a pull that would keep the process alive', async () => {
+  const clock = new ManualClock();
+  const cluster = await startCluster({ clock, images: { ...images, crash: { pullMs: 600_000 } } });
+  await cluster.apply(`${SLOW}\n---${CRASHING}`);
+  await cluster.advance('5s');
+  await cluster.close();
+  await clock.advance(0);
+  expect(clock.armed).toBe(0);
+});
+
+test('an HTTPS client gets real time to act, and advance still skips ahead', async () => {
+  await using cluster = await startCluster({ time: 'virtual', api: true, images });
+  const created = cluster.pod('slow').until(() => true, { withinMs: 5_000 });
+  await realDelay(100);
+  await cluster.apply(SLOW);
+  await created;
+  await cluster.advance('6m');
+  expect(hasSucceeded(await cluster.pod('slow').get())).toBe(true);
+});
