@@ -38,8 +38,24 @@ export async function volumeMounts(volumes: Volumes, mounted: MountedFor): Promi
       propagation: PROPAGATION[mount.mountPropagation ?? 'None'],
     });
   }
+  await createMountPoints(volumes, pod, mounts);
   return mounts;
 }
+
+/** Volumes of files are mounted read-only, where runc cannot create the mount points of nested volumes. */
+async function createMountPoints(volumes: Volumes, pod: Pod, mounts: readonly Mount[]): Promise<void> {
+  const folders = (pod.spec?.volumes ?? []).filter(isOfFiles).map((one) => folderOf(pod.metadata.uid!, one));
+  for (const inner of mounts) {
+    const [nearest] = mounts
+      .map((outer) => ({ outer, path: posix.relative(outer.containerPath, inner.containerPath) }))
+      .filter(({ path }) => isBelow(path))
+      .sort((left, right) => left.path.length - right.path.length);
+    const folder = folders.find((one) => volumes.absolute(one) === nearest?.outer.hostPath);
+    if (folder) await volumes.createMountPoint(`${folder}/${nearest!.path}`, inner.hostPath);
+  }
+}
+
+const isBelow = (relativePath: string): boolean => relativePath !== '' && !relativePath.startsWith('..');
 
 /** Paths inside the volume at which the pod's containers mount other volumes. */
 export function nestedMountPoints({ spec }: Pod, { name }: Volume): string[] {
@@ -49,7 +65,7 @@ export function nestedMountPoints({ spec }: Pod, { name }: Volume): string[] {
       .flatMap((outer) =>
         mounts.map((inner) => posix.relative(absolutePath(outer.mountPath), absolutePath(inner.mountPath))),
       )
-      .filter((path) => path !== '' && !path.startsWith('..')),
+      .filter(isBelow),
   );
 }
 

@@ -91,6 +91,11 @@ export class MemoryVolumes implements Volumes {
     return true;
   }
 
+  /** Simulated containers resolve their mounts by path and need no mount point. */
+  async createMountPoint(path: string): Promise<void> {
+    checkPath(path);
+  }
+
   async bind(source: string, subPath: string, target: string): Promise<string> {
     const place = this.absolute(target);
     const leaving = () =>

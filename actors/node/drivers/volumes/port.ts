@@ -56,6 +56,8 @@ export interface Volumes {
    * Mount points are never removed. `mountPoints` lists those that containers will use, relative to the directory.
    */
   publish(path: string, payload: Payload, group?: number, mountPoints?: readonly string[]): Promise<boolean>;
+  /** Creates what the runtime needs to mount `source` at this path. What exists is left as it is. */
+  createMountPoint(path: string, source: string): Promise<void>;
   /**
    * Pins what is at `subPath` of the directory `source`, a path of the machine, and returns the path at which the
    * runtime finds it. What is missing is made as a directory like its parent. Links are followed as long as they stay

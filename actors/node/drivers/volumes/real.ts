@@ -125,6 +125,23 @@ class RealVolumes implements Volumes {
     return publishTree(this.absolute(path), payload, group, mountPoints);
   }
 
+  async createMountPoint(path: string, source: string): Promise<void> {
+    const target = this.absolute(path);
+    if (await lstat(target).catch(whenMissing(undefined))) return;
+    // The runtime creates a missing hostPath as a directory.
+    const isFile = (await stat(source).catch(whenMissing(undefined)))?.isDirectory() === false;
+    await this.makeParents(path);
+    if (isFile) await writeFile(target, '', { flag: 'a' });
+    else await mkdir(target, { recursive: true });
+  }
+
+  /** Readable by every user of a container, whatever the agent's umask is. */
+  private async makeParents(path: string): Promise<void> {
+    const parent = dirname(this.absolute(path));
+    const first = await mkdir(parent, { recursive: true });
+    for (let made = parent; first && made.startsWith(first); made = dirname(made)) await chmod(made, 0o755);
+  }
+
   async bind(source: string, subPath: string, target: string): Promise<string> {
     const place = this.absolute(target);
     this.mustBeSeen();
