@@ -1,5 +1,6 @@
 // Virtual time through the public exports.
 import { setTimeout as realDelay } from 'node:timers/promises';
+import { Order } from '../../../examples/kinds/order.ts';
 import { ManualClock, type Pod, startCluster } from '../../../index.ts';
 
 const images = {
@@ -115,4 +116,20 @@ test('an HTTPS client gets real time to act, and advance still skips ahead', asy
   await created;
   await cluster.advance('6m');
   expect(hasSucceeded(await cluster.pod('slow').get())).toBe(true);
+});
+
+test("the timers of CronJobs and of users' kinds follow the clock", async () => {
+  await using cluster = await startCluster({ time: 'virtual', images, definitions: [Order] });
+  await cluster.apply(`
+    apiVersion: batch/v1
+    kind: CronJob
+    metadata: { name: report }
+    spec:
+      schedule: "*/2 * * * *"
+      jobTemplate: { spec: { template: { spec: { restartPolicy: Never, containers: [{ name: main, image: slow }] } } } }`);
+  const order = cluster.actor(Order, 'first');
+  await order.apply({ cents: 100, payWithinSeconds: 300 });
+  await order.until(({ status }) => status?.phase === 'expired', { withinMs: 600_000 });
+  const created = (await cluster.list('jobs')).items.map(({ metadata }) => metadata.creationTimestamp);
+  expect(created).toEqual(['2026-01-01T00:02:00Z', '2026-01-01T00:04:00Z']);
 });
