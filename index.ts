@@ -27,6 +27,7 @@ export { type Agent, type AgentOptions, startAgent } from './actors/node/agent/a
 export { startNatsServer } from './daemon/nats-server/index.ts';
 export { Cluster, type ClusterOptions, type NatsTarget, startCluster } from './library/cluster.ts';
 export { type ConnectOptions, connect, type HostKindsOptions, hostKinds } from './library/connect.ts';
+export type { Logger } from './library/logger.ts';
 export { type SimulatedNodeOptions, simulatedDrivers, startSimulatedNode } from './library/simulated-node.ts';
 export type { ActorRef, TypedKind } from './messaging/client/handle.ts';
 export {

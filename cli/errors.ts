@@ -1,6 +1,7 @@
 // How errors are told to the user: in kubectl's words, on stderr, with exit code 1.
 
 import { UsageError } from '../daemon/usage-error.ts';
+import { parseServerUrl } from '../messaging/nats/settings.ts';
 import { ERRORS, hasCode, TroupeError } from '../schemas/errors.ts';
 
 export { UsageError };
@@ -53,5 +54,8 @@ export function unreachableText(cluster: string, server: string, error: unknown)
 
 /** A server's address as it may be shown. */
 export function withoutSecrets(server: string): string {
-  return server.replace(/\/\/[^/@]*@/g, '//');
+  return server
+    .split(',')
+    .map((url) => parseServerUrl(url).address)
+    .join(',');
 }

@@ -1,8 +1,10 @@
 // From a command line to an exit code: parses it with commander, runs the command, and tells what went wrong
 // in kubectl's words. The process itself is main.ts's.
+
 import { Command, CommanderError, Option } from 'commander';
 import { TroupeError } from '../schemas/errors.ts';
 import type { Action, CommandRow } from './command.ts';
+import { checkConnectionFlags, declareConnectionFlags } from './connection-flags.ts';
 import { errorText, Told, UsageError, unreachableText } from './errors.ts';
 import { groupCommands, OTHER_GROUP } from './help-groups.ts';
 import { type CliWorld, type GlobalOptions, Session } from './session.ts';
@@ -81,6 +83,7 @@ async function programOf(
     definition.declare(command);
     const execute = async (args: string[]): Promise<void> => {
       const globals = program.opts<GlobalOptions>();
+      checkConnectionFlags(row.name, globals);
       const session = new Session(world, globals);
       outcome.code = await guarded(session, () => definition.run(session, args, command.opts()));
     };
@@ -95,11 +98,14 @@ async function programOf(
 function addGlobals(program: Command): void {
   program
     .addOption(new Option('--cluster <name>', 'name of the cluster (TROUPE_CLUSTER; default "dev")'))
-    .addOption(new Option('--server <url>', 'NATS server URL (TROUPE_SERVER)'))
+    .addOption(
+      new Option('--server <url>', 'NATS server URL (TROUPE_SERVER; NATS_URL if no cluster is up here)'),
+    )
     .addOption(new Option('--user <name>', 'NATS username; set the password in TROUPE_PASSWORD'))
     .addOption(new Option('--context-file <path>', "file with the cluster's URL and credentials"))
     .addOption(new Option('-n, --namespace <name>', 'namespace of this request (default "default")'))
     .addOption(new Option('--request-timeout <duration>', 'timeout for each request, such as 5s'));
+  declareConnectionFlags(program);
 }
 
 function settle(command: Command, { io }: CliWorld): void {

@@ -1,7 +1,7 @@
 // What every command is given: the streams, the options all commands share, and the way to the cluster. A
 // session opens at most one connection and closes it.
 
-import { type Context, chooseContext, DEFAULT_CLUSTER } from '../daemon/context.ts';
+import { type Context, type ContextChoice, chooseContext, DEFAULT_CLUSTER } from '../daemon/context.ts';
 import { type Client, DEFAULT_NAMESPACE } from '../messaging/client/index.ts';
 import type { Bus, Clock } from '../messaging/ports.ts';
 import { TroupeError } from '../schemas/errors.ts';
@@ -31,11 +31,7 @@ export interface CliWorld {
 }
 
 /** Options of all commands, as commander gives them. */
-export interface GlobalOptions {
-  readonly cluster?: string;
-  readonly server?: string;
-  readonly user?: string;
-  readonly contextFile?: string;
+export interface GlobalOptions extends ContextChoice {
   readonly namespace?: string;
   readonly requestTimeout?: string;
 }

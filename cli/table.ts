@@ -190,7 +190,7 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'nats',
-    about: 'Generate configuration and certificates for three NATS servers',
+    about: 'Set up three NATS servers, or write a context for the nats command',
     load: () => import('./commands/nats.ts'),
   },
   {

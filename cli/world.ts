@@ -1,11 +1,13 @@
 // The command line's own adapters: the process' streams, files and signals, and the connection over NATS. The
 // only file of the commands that touches the process.
+
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import type { Context } from '../daemon/context.ts';
 import type { Output } from '../daemon/reporting.ts';
 import { clientOf } from '../messaging/client/index.ts';
 import { connectNats } from '../messaging/nats/index.ts';
+import { pickSettings } from '../messaging/nats/settings.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
@@ -148,14 +150,11 @@ async function standardInput(): Promise<string> {
 
 async function connect(context: Context, options: ConnectOptions, clock: Clock): Promise<Connection> {
   const random = systemRandom();
-  const { cluster, server, user, pass, creds, ca } = context;
+  const { cluster, server } = context;
   const { requestTimeoutMs, onWarning, onRepeat } = options;
   const nats = await connectNats({
     servers: server.split(','),
-    user,
-    pass,
-    creds,
-    ca,
+    ...pickSettings(context),
     name: 'troupe-cli',
     clock,
     random,

@@ -1,8 +1,10 @@
 // A process's own way to the cluster, from the context file: waits for a server that is not there yet, since
 // supervisors start and restart things in any order.
+
 import { dirname } from 'node:path';
 import { connectNats, type NatsWorld } from '../messaging/nats/index.ts';
 import type { Login } from '../messaging/nats/options.ts';
+import { pickSettings } from '../messaging/nats/settings.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
 import { systemRandom } from '../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
@@ -21,6 +23,8 @@ export interface ConnectedWorld {
 
 export interface ConnectOptions {
   readonly contextFile: string;
+  /** Used in place of the file's content. */
+  readonly chosen?: Context;
   /** Shown in the server's list of connections. */
   readonly name: string;
   readonly clock: Clock;
@@ -55,19 +59,15 @@ export async function connectFrom(options: ConnectOptions): Promise<ConnectedWor
   const until = clock.monotonic() + withinMs;
   const random = systemRandom();
   for (let attempt = 0; ; attempt += 1) {
-    const context = await loadContext(contextFile);
+    const context = options.chosen ?? (await loadContext(contextFile));
     if (!context) throw new TroupeError('SETUP', `there is no context file ${contextFile}`);
-    const { server, user, pass, creds, ca } = context;
     const system = asksServers ? systemUser(context, natsDirectory) : undefined;
     try {
-      const servers = server.split(',');
+      const servers = context.server.split(',');
       const nats = await connectNats({
         servers,
         name,
-        user,
-        pass,
-        creds,
-        ca,
+        ...pickSettings(context),
         clock,
         random,
         trace,

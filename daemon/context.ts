@@ -4,19 +4,21 @@
 import { existsSync, statSync } from 'node:fs';
 import { chmod, mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import {
+  checkNatsSettings,
+  mergeSettings,
+  type NatsSettings,
+  pickSettings,
+  readCaFile,
+} from '../messaging/nats/settings.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { absolutePath, loadNatsContext, type NatsContext, natsEnvironment } from './nats-context.ts';
 
 /** How to reach a cluster. */
-export interface Context {
+export interface Context extends NatsSettings {
   readonly cluster: string;
   /** Address of the NATS server, `nats://127.0.0.1:4222`; several are separated by commas. */
   readonly server: string;
-  readonly user?: string;
-  readonly pass?: string;
-  /** Path of a `.creds` file, in the place of user and password. */
-  readonly creds?: string;
-  /** Certificate of the authority that the servers prove themselves by, as PEM: with it, TLS or nothing. */
-  readonly ca?: string;
   /** Of servers that are not Troupe's own: a user of their system account. */
   readonly system?: { readonly user: string; readonly pass: string };
 }
@@ -44,10 +46,10 @@ export function contextPath(cluster: string, env: Env): string {
 export async function saveContext(path: string, context: Context): Promise<void> {
   const directory = dirname(path);
   await mkdir(directory, { recursive: true, mode: 0o700 });
-  const { cluster, server, user, pass, creds, ca, system } = context;
+  const { cluster, server, system } = context;
   const draft = `${path}.new`;
   await rm(draft, { force: true });
-  const text = JSON.stringify({ server, user, pass, creds, ca, system, cluster }, null, 2);
+  const text = JSON.stringify({ server, ...pickSettings(context), system, cluster }, null, 2);
   await writeFile(draft, `${text}\n`, {
     mode: 0o600,
     flag: 'wx',
@@ -85,38 +87,52 @@ function contextOf(text: string, path: string): Context {
   } catch {
     // Told below; the text itself may hold a password and is not shown.
   }
-  const { server, cluster, user, pass, creds, ca, system } = value ?? {};
+  const { server, cluster, system } = value ?? {};
+  const settings = pickSettings(value ?? {});
   const isText = (given: unknown) => given === undefined || typeof given === 'string';
-  const areTexts = [user, pass, creds, ca, system?.user, system?.pass].every(isText);
+  const areTexts = [...Object.values(settings), system?.user, system?.pass].every(isText);
   if (typeof server !== 'string' || typeof cluster !== 'string' || !areTexts) {
     const form = '{server, cluster} and {creds, ca} or {user, pass}';
     throw new TroupeError('SETUP', `the context file ${path} does not contain ${form}`);
   }
-  return { server, cluster, user, pass, creds, ca, system };
+  return { server, cluster, ...settings, system };
 }
 
 /** What the command line says about the cluster. */
-export interface ContextChoice {
+export interface ContextChoice
+  extends Pick<NatsSettings, 'creds' | 'nkey' | 'jsDomain' | 'jsApiPrefix' | 'inboxPrefix'> {
   readonly cluster?: string;
   readonly server?: string;
   readonly user?: string;
   readonly contextFile?: string;
+  /** Name of a context of the `nats` command. */
+  readonly context?: string;
+  readonly tlsca?: string;
+  readonly tlscert?: string;
+  readonly tlskey?: string;
+}
+
+/** The servers named by --server, --context or TROUPE_SERVER, if any. Errors: `SETUP`. */
+export async function explicitContext(choice: ContextChoice, env: Env): Promise<Context | undefined> {
+  if (choice.context !== undefined)
+    return withChoice(await loadNatsContext(choice.context, env), choice, env);
+  const server = choice.server ?? env.TROUPE_SERVER;
+  return server ? withChoice({ server, user: env.TROUPE_USER }, choice, env) : undefined;
 }
 
 /**
- * The cluster a command is meant for: options first, then TROUPE_SERVER, TROUPE_CLUSTER, TROUPE_USER and
- * TROUPE_PASSWORD, then the context file. Passwords never come from the command line. Errors: `SETUP`,
- * `UNAVAILABLE` when nothing says where the cluster is.
+ * The cluster that a command addresses: flags and TROUPE_* variables first, then the local cluster's context file, then
+ * NATS_URL or NATS_CONTEXT. Those come last because they are often set for other programs. Errors: `SETUP`,
+ * `UNAVAILABLE` if nothing names a server.
  */
 export async function chooseContext(choice: ContextChoice, env: Env): Promise<Context> {
+  if (choice.contextFile && choice.context !== undefined)
+    throw new TroupeError('SETUP', 'a NATS context and a context file cannot be used together');
+  const explicit = choice.contextFile ? undefined : await explicitContext(choice, env);
+  if (explicit) return explicit;
   const named = choice.cluster ?? env.TROUPE_CLUSTER;
   const path = choice.contextFile ?? contextPath(named ?? DEFAULT_CLUSTER, env);
-  const server = choice.server ?? env.TROUPE_SERVER;
-  if (server && !choice.contextFile) {
-    const user = choice.user ?? env.TROUPE_USER;
-    return { cluster: named ?? DEFAULT_CLUSTER, server, user, pass: user ? env.TROUPE_PASSWORD : undefined };
-  }
-  const found = await loadContext(path);
+  const found = (await loadContext(path)) ?? (choice.contextFile ? undefined : await natsEnvironment(env));
   if (!found) {
     if (choice.contextFile) throw new TroupeError('SETUP', `stat ${path}: no such file or directory`);
     const cluster = named ?? DEFAULT_CLUSTER;
@@ -127,13 +143,23 @@ export async function chooseContext(choice: ContextChoice, env: Env): Promise<Co
       { details: { cluster } },
     );
   }
-  const user = choice.user ?? found.user;
+  return withChoice({ ...found, server: env.TROUPE_SERVER || found.server }, choice, env);
+}
+
+function withChoice(base: NatsContext, choice: ContextChoice, env: Env): Context {
+  const settings = mergeSettings(base, {
+    ...choice,
+    creds: absolutePath(choice.creds),
+    nkey: absolutePath(choice.nkey),
+    ca: readCaFile(choice.tlsca),
+    certFile: absolutePath(choice.tlscert),
+    keyFile: absolutePath(choice.tlskey),
+  });
+  checkNatsSettings(settings);
   return {
-    cluster: named ?? found.cluster,
-    server: server ?? found.server,
-    user,
-    pass: env.TROUPE_PASSWORD ?? found.pass,
-    creds: user === undefined ? found.creds : undefined,
-    ca: found.ca,
+    ...settings,
+    pass: settings.user ? (env.TROUPE_PASSWORD ?? settings.pass) : undefined,
+    cluster: choice.cluster ?? env.TROUPE_CLUSTER ?? base.cluster ?? DEFAULT_CLUSTER,
+    server: choice.server ?? base.server,
   };
 }

@@ -1,4 +1,5 @@
 // The options of `startCluster` and their validation, which runs before anything is started.
+
 import { KERNEL_LIMITS, type KernelLimits } from '../actors/kernel/limits.ts';
 import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
 import { checkedRetention, type Retention } from '../actors/kernel/store/retention.ts';
@@ -11,6 +12,8 @@ import { poolConfig } from '../actors/service/balancer/config.ts';
 import { rangesToSettle, type ServiceRanges } from '../actors/service/settled.ts';
 import { ManualClock } from '../messaging/memory/index.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
+import type { Logger } from './logger.ts';
+import type { NatsTarget } from './nats-target.ts';
 import {
   atLeast,
   fields,
@@ -25,7 +28,6 @@ import {
   text,
   withMethods,
 } from './option-rules.ts';
-import type { NatsTarget } from './wiring.ts';
 
 export interface ClusterOptions {
   /** Name of the cluster. Default `dev`. */
@@ -66,6 +68,8 @@ export interface ClusterOptions {
   /** A `ManualClock` selects virtual time on that clock. */
   readonly clock?: Clock;
   readonly random?: Random;
+  /** A pino-compatible logger. Default: no log. */
+  readonly logger?: Logger;
   readonly trace?: Trace;
 }
 
@@ -130,6 +134,7 @@ const RULES: Record<keyof ClusterOptions, Rule> = {
   }),
   clock: withMethods('now', 'monotonic', 'after', 'sleep'),
   random: withMethods('next', 'below', 'uuid', 'token', 'fork'),
+  logger: withMethods('debug', 'info', 'warn', 'error'),
   trace: withMethods('log', 'with'),
 };
 

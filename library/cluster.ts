@@ -1,5 +1,6 @@
 // A whole cluster inside one process: hosts, nodes and a client, on a bus in memory or on NATS. For programs that embed
 // Troupe and for tests; each host and node has a connection of its own, so that nothing works only locally.
+
 import { type RunningHost, startHost } from '../actors/host.ts';
 import type { View } from '../actors/kernel/store/view.ts';
 import type { Agent } from '../actors/node/agent/agent.ts';
@@ -8,16 +9,17 @@ import { Client } from '../messaging/client/index.ts';
 import { keyOf } from '../messaging/identity.ts';
 import { ManualClock, seededRandom } from '../messaging/memory/index.ts';
 import type { Bus, Clock, Random, World } from '../messaging/ports.ts';
-import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
+import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { type ClusterOptions, checkClusterOptions } from './cluster-options.ts';
+import { traceOf } from './logger.ts';
 import { scopedClock } from './scoped-clock.ts';
 import { type SimulatedNode, startSimulatedNode } from './simulated-node.ts';
 import { VirtualTime } from './virtual-time.ts';
 import { wire } from './wiring.ts';
 
 export type { ClusterOptions } from './cluster-options.ts';
-export type { NatsTarget } from './wiring.ts';
+export type { NatsTarget } from './nats-target.ts';
 
 type Closer = () => Promise<void>;
 
@@ -95,7 +97,8 @@ async function closeAll({ closers, time }: Pick<Parts, 'closers' | 'time'>): Pro
  */
 export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
   checkClusterOptions(options);
-  const { cluster = 'dev', trace = silentTrace, seed } = options;
+  const { cluster = 'dev', seed } = options;
+  const trace = traceOf(options);
   const source = options.clock ?? (options.time === 'virtual' ? new ManualClock() : systemClock());
   const time = source instanceof ManualClock ? VirtualTime.of(source) : undefined;
   const clock = time?.clock ?? source;

@@ -1,23 +1,20 @@
 // Connects a program to a running cluster: as a client, or as a service that hosts its own kinds.
+
 import { startKindHosts } from '../actors/cluster/custom/kind-hosts.ts';
 import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
 import { chooseContext } from '../daemon/context.ts';
 import { Client } from '../messaging/client/index.ts';
 import { connectNats } from '../messaging/nats/index.ts';
 import type { Trace, World } from '../messaging/ports.ts';
-import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
+import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { type Logger, traceOf } from './logger.ts';
+import { type NatsTarget, resolveTarget } from './nats-target.ts';
 
-export interface ConnectOptions {
-  /** `nats://host:port`, one or more. Default: the cluster that the `troupe` command would use. */
-  readonly servers?: string | readonly string[];
-  readonly user?: string;
-  readonly pass?: string;
-  readonly token?: string;
-  /** Path of a `.creds` file. */
-  readonly creds?: string;
-  /** PEM certificate of the servers' authority. With it, the connection requires TLS. */
-  readonly ca?: string;
+/** Without `servers`, `context` or `connection`, the target is the cluster that the `troupe` command would use. */
+export interface ConnectOptions extends NatsTarget {
+  /** A pino-compatible logger. Default: no log. */
+  readonly logger?: Logger;
   /** The `context.json` of a cluster that `troupe up --directory` started. */
   readonly contextFile?: string;
   /** Name of the cluster. Default `dev`. */
@@ -43,7 +40,7 @@ export interface HostKindsOptions extends ConnectOptions {
  * ```
  */
 export async function connect(options: ConnectOptions = {}): Promise<Client> {
-  const { world, cluster, close } = await open(options, silentTrace);
+  const { world, cluster, close } = await open(options);
   return new ConnectedClient({ ...world, cluster }, close);
 }
 
@@ -59,16 +56,11 @@ export async function connect(options: ConnectOptions = {}): Promise<Client> {
  * await cluster.actor(Order, 'default/first').apply({ cents: 1200, payWithinSeconds: 900 });
  * ```
  */
-export async function hostKinds({
-  definitions,
-  name: given,
-  trace = silentTrace,
-  ...target
-}: HostKindsOptions): Promise<Client> {
+export async function hostKinds({ definitions, name: given, ...target }: HostKindsOptions): Promise<Client> {
   if (!definitions?.length || !definitions.every((definition) => definition?.crd)) {
     throw new TroupeError('INVALID', 'hostKinds: definitions must list one or more results of defineKind');
   }
-  const { world, cluster, close } = await open(target, trace);
+  const { world, cluster, close } = await open(target);
   try {
     // Fails when there is no such cluster, before a bucket is created for it.
     await new Client({ ...world, cluster }).list('crd', { limit: 1 });
@@ -85,15 +77,15 @@ export async function hostKinds({
   }
 }
 
-async function open({ servers, contextFile, cluster, ...credentials }: ConnectOptions, trace: Trace) {
-  const context =
-    servers && !contextFile ? undefined : await chooseContext({ cluster, contextFile }, process.env);
-  const { user, pass, creds, ca } = context ?? {};
-  const ports = { clock: systemClock(), random: systemRandom(), trace };
-  const target = { user, pass, creds, ca, ...credentials, servers: servers ?? context!.server.split(',') };
+async function open({ contextFile, cluster, logger, trace, ...given }: ConnectOptions & { trace?: Trace }) {
+  const ports = { clock: systemClock(), random: systemRandom(), trace: traceOf({ logger, trace }) };
+  const { servers, context, connection } = given;
+  const isExplicit = (servers || context || connection) && !contextFile;
+  const local = isExplicit ? undefined : await chooseContext({ cluster, contextFile, context }, process.env);
+  const target = await resolveTarget(given, local);
   const nats = await connectNats({ ...target, ...ports, name: 'troupe-client' });
   const world: World = { ...ports, bus: nats.bus, store: nats.store };
-  return { world, cluster: context?.cluster ?? cluster ?? 'dev', close: () => nats.close() };
+  return { world, cluster: cluster ?? target.cluster ?? 'dev', close: () => nats.close() };
 }
 
 class ConnectedClient extends Client {

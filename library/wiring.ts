@@ -1,16 +1,11 @@
 // Connects the parts of an embedded cluster to its bus and store: in memory, on a private nats-server or on the user's.
+
 import { startNatsServer } from '../daemon/nats-server/index.ts';
 import { memoryNetwork } from '../messaging/memory/index.ts';
 import { connectNats } from '../messaging/nats/index.ts';
 import type { Bus, Clock, Random, Store, Trace } from '../messaging/ports.ts';
 import type { ClusterOptions } from './cluster-options.ts';
-
-/** How to reach a NATS server. */
-export interface NatsTarget {
-  readonly servers: string | readonly string[];
-  readonly user?: string;
-  readonly pass?: string;
-}
+import { resolveTarget } from './nats-target.ts';
 
 /** Gives each part of the cluster a connection of its own. */
 interface Wiring {
@@ -32,7 +27,8 @@ export async function wire(
     return { connect, close: async () => {} };
   }
   if (nats !== 'embedded') {
-    return { connect: (name) => connectNats({ ...nats, ...ports, name }), close: async () => {} };
+    const target = await resolveTarget(nats);
+    return { connect: (name) => connectNats({ ...target, ...ports, name }), close: async () => {} };
   }
   if (options.directory === undefined) throw new TypeError('nats: "embedded" needs a directory');
   const { directory, cluster = 'dev' } = options;

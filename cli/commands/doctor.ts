@@ -1,8 +1,10 @@
 // `troupe doctor`: what is missing or unsafe on this machine and its NATS, one line each, with the cure.
+import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { realProbe } from '../../daemon/checks/probe.ts';
-import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { chooseContext, contextPath, DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
 import type { CommandDefinition } from '../command.ts';
+import { givenConnectionFlag } from '../connection-flags.ts';
 import { checkLines, examine, isFit } from '../doctor/doctor.ts';
 import { outputOf } from '../print/output.ts';
 
@@ -23,7 +25,19 @@ export const command: CommandDefinition<DoctorFlags> = {
     const directory = flags.directory ?? stateDirectory(cluster, env);
     const contextFile =
       globals.contextFile ?? (flags.directory ? `${flags.directory}/context.json` : undefined);
-    const checks = await examine(realProbe(), { cluster, directory, contextFile, env, clock, signal });
+    const isLocal = contextFile !== undefined || existsSync(contextPath(cluster, env));
+    const isRemote = !isLocal && (env.TROUPE_SERVER || env.NATS_URL || env.NATS_CONTEXT);
+    const isChosen = isRemote || globals.server || givenConnectionFlag(globals);
+    const chosen = isChosen ? await chooseContext({ ...globals, contextFile }, env) : undefined;
+    const checks = await examine(realProbe(), {
+      cluster,
+      directory,
+      contextFile,
+      chosen,
+      env,
+      clock,
+      signal,
+    });
     const fit = isFit(checks);
     io.stdout.write(
       format === 'json' ? `${JSON.stringify({ ok: fit, checks }, null, 2)}\n` : `${checkLines(checks)}\n`,

@@ -1,12 +1,14 @@
-// `troupe nats`: nats-servers for machines of their own. Writes files and says what to do with them; the servers run
-// under whatever their machines use.
+// `troupe nats`: generates the files for three NATS servers, or a context for the `nats` command.
+
 import { isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
-import { DEFAULT_CLUSTER } from '../../daemon/context.ts';
+import { chooseContext, DEFAULT_CLUSTER } from '../../daemon/context.ts';
 import { keysIn, labelKeys } from '../../daemon/keys.ts';
+import { saveNatsContext } from '../../daemon/nats-context.ts';
 import { foundServers, hostPort, renewServers } from '../../daemon/nats-server/index.ts';
+import { placeOf } from '../../daemon/place.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import type { Session } from '../session.ts';
@@ -26,9 +28,15 @@ const SERVERS = 3;
 export const command: CommandDefinition<NatsFlags> = {
   declare: (on: Command) =>
     on
-      .argument('<action>', 'create, or renew to reissue certificates with the existing keys')
+      .argument(
+        '<action>',
+        'create; renew to reissue certificates; context [NAME] to write a context for the nats command',
+      )
       .argument('[address...]', 'addresses of the three machines; for renew, only if one has changed')
-      .requiredOption('--directory <path>', 'output directory for the server configurations and keys')
+      .option(
+        '--directory <path>',
+        'create, renew: output directory (required); context: the state directory',
+      )
       .option('--port <number>', 'create: client port (TLS)', '4222')
       .option('--route-port <number>', 'create: port for routes between the servers', '6222')
       .option(
@@ -41,7 +49,10 @@ export const command: CommandDefinition<NatsFlags> = {
         'create: sync every write to disk before acknowledging it (nats-server 2.10+)',
       ),
   run: async (session, [action, ...hosts], flags) => {
-    const lines = await actionNamed(action!)(session, hosts, flags);
+    const perform = actionNamed(action!);
+    if (perform !== context && !flags.directory)
+      throw new UsageError("required option '--directory <path>' not specified", 'nats');
+    const lines = await perform(session, hosts, flags);
     for (const line of lines) session.io.stdout.write(`${line}\n`);
   },
 };
@@ -52,8 +63,18 @@ type Action = (session: Session, hosts: readonly string[], flags: NatsFlags) => 
 function actionNamed(name: string): Action {
   if (name === 'create') return create;
   if (name === 'renew') return renew;
-  throw new UsageError(`unknown action "${name}": use create or renew`, 'nats');
+  if (name === 'context') return context;
+  throw new UsageError(`unknown action "${name}": use create, renew or context`, 'nats');
 }
+
+const context: Action = async ({ io, globals }, [given, ...extra], { directory }) => {
+  if (extra.length > 0) throw new UsageError('context takes at most one name', 'nats');
+  const contextFile = globals.contextFile ?? (directory && placeOf(directory).context);
+  const chosen = await chooseContext({ ...globals, contextFile }, io.env);
+  const name = given ?? `troupe-${chosen.cluster}`;
+  const path = await saveNatsContext(name, chosen, io.env);
+  return [`# Wrote ${path}. Try:`, `nats --context ${quoted(name)} micro ls`];
+};
 
 const create: Action = async ({ io, clock, globals }, hosts, flags) => {
   const cluster = clusterOf(globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER);

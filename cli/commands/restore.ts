@@ -66,7 +66,7 @@ type ExternalServer = Pick<NatsServer, 'url' | 'credentials'> & { readonly clust
 async function externalServer({ globals, io }: Session, place: Place): Promise<ExternalServer | undefined> {
   const plan = readPlan(place);
   let choice = globals;
-  if (!globals.server && !globals.contextFile && !io.env.TROUPE_SERVER) {
+  if (!globals.server && !globals.context && !globals.contextFile && !io.env.TROUPE_SERVER) {
     if (!plan || plan.privateServer) return undefined;
     if (plan.servers) {
       const credentials = { creds: serverPaths(place.nats).creds('admin'), ca: plan.servers.ca };

@@ -4,7 +4,13 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Command } from 'commander';
-import { type Context, DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../../daemon/context.ts';
+import {
+  type Context,
+  DEFAULT_CLUSTER,
+  DIRECTORY_HELP,
+  explicitContext,
+  stateDirectory,
+} from '../../daemon/context.ts';
 import { type GivenKeys, keysIn } from '../../daemon/keys.ts';
 import { listenOf } from '../../daemon/listen.ts';
 import { type Plan, placeOf, readPlan } from '../../daemon/place.ts';
@@ -15,6 +21,7 @@ import type { StoreFlags } from '../../daemon/store-settings.ts';
 import { runSupervisor } from '../../daemon/supervisor.ts';
 import { stopCluster } from '../../daemon/take-down.ts';
 import { type CommandDefinition, several } from '../command.ts';
+import { givenConnectionFlag } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
 import { declareApi } from '../gateway/flag.ts';
 import { parseDuration } from '../print/time.ts';
@@ -154,11 +161,13 @@ function systemUser(env: Session['io']['env']): Context['system'] {
 async function started(session: Session, given: Started): Promise<Up> {
   const { directory, cluster, keys, flags, progress } = given;
   const { io, clock, globals } = session;
-  const server = globals.server ?? io.env.TROUPE_SERVER;
-  const user = globals.user ?? io.env.TROUPE_USER;
-  const external = server
-    ? { server, user, pass: user ? io.env.TROUPE_PASSWORD : undefined, system: systemUser(io.env) }
-    : undefined;
+  const explicit = await explicitContext(globals, io.env);
+  const external = explicit && { ...explicit, system: systemUser(io.env) };
+  const connectionFlag = givenConnectionFlag(globals);
+  if (connectionFlag && !external)
+    throw new UsageError(`${connectionFlag} requires --server or --context`, 'up');
+  if (!external && (io.env.NATS_URL || io.env.NATS_CONTEXT))
+    progress.say('NATS_URL and NATS_CONTEXT do not apply to "troupe up": use --server or --context');
   const withinMs = parseDuration(flags.wait ?? '60s');
   if (!withinMs || withinMs <= 0)
     throw new UsageError(`invalid --wait "${flags.wait}": use a duration such as 30s`, 'up');

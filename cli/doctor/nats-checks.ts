@@ -4,7 +4,7 @@
 import { type Check, missing, ok, type Probe, warning } from '../../daemon/checks/check.ts';
 import { durabilityCure } from '../../daemon/checks/durability-cure.ts';
 import { connectFrom } from '../../daemon/connect.ts';
-import { contextPath, loadContext } from '../../daemon/context.ts';
+import { type Context, contextPath, loadContext } from '../../daemon/context.ts';
 import { findServer, versionOf } from '../../daemon/nats-server/index.ts';
 import { placeOf, readPlan } from '../../daemon/place.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
@@ -15,6 +15,7 @@ import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { withoutSecrets } from '../errors.ts';
 import { retentionChecks } from './retention-checks.ts';
+import { streamChecks } from './stream-checks.ts';
 
 const CONNECT_MS = 2_000;
 const LOOK_AGAIN_MS = 500;
@@ -26,6 +27,8 @@ export interface NatsInput {
   /** Where `up` keeps the cluster, and the context file. */
   readonly directory: string;
   readonly contextFile?: string;
+  /** The servers that flags or the environment select, in place of the context file. */
+  readonly chosen?: Context;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
   readonly signal: AbortSignal;
@@ -34,6 +37,7 @@ export interface NatsInput {
 export async function natsChecks(probe: Probe, input: NatsInput): Promise<Check[]> {
   const checks = [await programCheck(input.env)];
   const contextFile = input.contextFile ?? contextPath(input.cluster, input.env);
+  if (input.chosen) return serverChecks(contextFile, input);
   const mode = await probe.mode(contextFile);
   if (mode === undefined) return [...checks, ok('context', `none: no cluster "${input.cluster}" is up here`)];
   if ((mode & 0o077) !== 0) {
@@ -63,14 +67,14 @@ async function programCheck(env: NodeJS.ProcessEnv): Promise<Check> {
 }
 
 async function serverChecks(contextFile: string, input: NatsInput): Promise<Check[]> {
-  const { clock, signal, directory } = input;
-  const context = await loadContext(contextFile);
+  const { clock, signal, directory, chosen } = input;
+  const context = chosen ?? (await loadContext(contextFile));
   const address = withoutSecrets(context?.server ?? '');
   const place = placeOf(directory);
-  const plan = readPlan(place);
+  const plan = chosen ? undefined : readPlan(place);
   const syncAlways = plan?.privateServer ? plan.syncAlways : undefined;
-  const natsDirectory = place.nats;
-  const own = { contextFile, name: 'troupe doctor', clock, trace: silentTrace, signal };
+  const natsDirectory = chosen ? undefined : place.nats;
+  const own = { contextFile, chosen, name: 'troupe doctor', clock, trace: silentTrace, signal };
   try {
     const { world, nats } = await connectFrom({
       ...own,
@@ -97,7 +101,12 @@ async function storeChecks(world: World, cluster: string): Promise<Check[]> {
     // Opening a missing bucket would create it.
     const exists = durability.buckets.some(({ name }) => name === objects);
     const retention = exists ? await retentionChecks(await world.store.bucket(objects), cluster) : [];
-    return [...durabilityChecks(durability), ...retention, await consumerCheck(world, cluster)];
+    return [
+      ...durabilityChecks(durability),
+      ...retention,
+      ...(await streamChecks(world.bus, cluster)),
+      await consumerCheck(world, cluster),
+    ];
   } catch (error) {
     if (!hasCode(error, 'FORBIDDEN')) throw error;
     return [ok('durability', UNTOLD)];

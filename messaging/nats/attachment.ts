@@ -37,10 +37,13 @@ export class Attachment {
   readonly #input: StreamWatchInput;
   readonly #consumer: string;
   readonly #inbox: string;
+  readonly #pullSubject: string;
   readonly #end: AbortSignal;
   readonly #waiting: (Entry | 'current')[] = [];
   #subscription: Subscription | undefined;
   #stopStatus: () => void = () => {};
+  #stopDenials: () => void = () => {};
+  #denial: Error | undefined;
   #silence: Timer | undefined;
   #heardAt = 0;
   /** Messages still to come of the batch asked for. */
@@ -66,6 +69,7 @@ export class Attachment {
     this.#end = end;
     this.#consumer = `troupe_${input.link.random.token(16)}`;
     this.#inbox = input.link.newInbox();
+    this.#pullSubject = input.link.route(`$JS.API.CONSUMER.MSG.NEXT.${input.stream}.${this.#consumer}`);
   }
 
   get consumer(): string {
@@ -86,6 +90,10 @@ export class Attachment {
       callback: (error, message) => (error ? this.#finish() : this.#receive(message)),
     });
     this.#stopStatus = link.onStatus(() => this.#finish());
+    this.#stopDenials = link.onDenied(this.#pullSubject, (error) => {
+      this.#denial = error;
+      this.#finish();
+    });
     this.#end.addEventListener('abort', this.#onEnd);
     let pending: number;
     try {
@@ -112,6 +120,7 @@ export class Attachment {
         if (event === 'current') return { type: 'current', revision: this.#lastRevision };
         return { type: 'entry', entry: event };
       }
+      if (this.#denial) throw this.#denial;
       if (this.#over) return undefined;
       if (this.#asked === 0) this.#pull();
       await new Promise<void>((resolve) => {
@@ -130,7 +139,7 @@ export class Attachment {
     this.#end.removeEventListener('abort', this.#onEnd);
     const { link, stream } = this.#input;
     if (link.status !== 'connected') return;
-    link.connection.publish(`$JS.API.CONSUMER.DELETE.${stream}.${this.#consumer}`, EMPTY);
+    link.connection.publish(link.route(`$JS.API.CONSUMER.DELETE.${stream}.${this.#consumer}`), EMPTY);
   }
 
   #config(fromRevision: number | undefined, filter: string): object {
@@ -151,7 +160,7 @@ export class Attachment {
   }
 
   #pull(): void {
-    const { link, stream } = this.#input;
+    const { link } = this.#input;
     if (this.#over || link.status !== 'connected') return;
     // Not `max_bytes`: nats-server 2.9 loses the message that does not fit.
     const fitting = Math.floor(BATCH_BYTES / this.#largestBytes);
@@ -163,8 +172,7 @@ export class Attachment {
       idle_heartbeat: HEARTBEAT_MS * NANOS_PER_MS,
     };
     this.#heardAt = link.clock.monotonic();
-    const subject = `$JS.API.CONSUMER.MSG.NEXT.${stream}.${this.#consumer}`;
-    link.connection.publish(subject, encode(ask), { reply: this.#inbox });
+    link.connection.publish(this.#pullSubject, encode(ask), { reply: this.#inbox });
   }
 
   #receive(message: Msg): void {
@@ -282,6 +290,7 @@ export class Attachment {
     if (this.#over) return;
     this.#over = true;
     this.#stopStatus();
+    this.#stopDenials();
     this.#silence?.cancel();
     this.#wake?.();
   }

@@ -215,8 +215,6 @@ function writeFailure(why: unknown, key: string, timeoutMs: number): unknown {
   switch (why as NoReply) {
     case 'nobody':
       return new TroupeError('UNAVAILABLE', `${key}: JetStream is not responding`);
-    case 'forbidden':
-      return new TroupeError('FORBIDDEN', `${key}: this NATS user has no permission to write the key`);
     case 'timeout':
       return new TroupeError('UNSURE', `${key}: the write was not acknowledged within ${timeoutMs} ms`);
     case 'disconnected':

@@ -1,4 +1,5 @@
 // The Bus port over a NATS connection.
+
 import type { Msg } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
 import { answers } from '../answers.ts';
@@ -16,10 +17,13 @@ import type {
 } from '../ports.ts';
 import { serveOver } from '../service.ts';
 import { type Link, nobody, offline } from './link.ts';
-import { fromWire, statusOf, toWire } from './wire.ts';
+import { isStrayAck } from './publish-ack.ts';
+import { forbidden, fromWire, statusOf, toWire } from './wire.ts';
 
 export class NatsBus implements Bus {
   readonly #link: Link;
+  /** The subjects of denied subscriptions, collected for each `serve` in progress. */
+  readonly #denied = new Set<Set<string>>();
 
   constructor(link: Link) {
     this.#link = link;
@@ -37,7 +41,10 @@ export class NatsBus implements Bus {
     checkSubject(subject);
     this.#check(subject, data, headers);
     if (this.#link.status !== 'connected') return;
-    this.#link.connection.publish(subject, data, { reply, headers: headers && toWire(headers) });
+    this.#link.connection.publish(this.#link.route(subject), data, {
+      reply,
+      headers: headers && toWire(headers),
+    });
   }
 
   async request(subject: string, data: Uint8Array, options: RequestOptions): Promise<Message> {
@@ -68,21 +75,23 @@ export class NatsBus implements Bus {
       onFailure(new TroupeError('TIMEOUT', 'the connection was lost before the response arrived')),
     );
     if (link.status !== 'connected') onFailure(offline(subject));
-    const inbox = link.connection.subscribe(reply, {
+    const inbox = link.subscribe(reply, {
       callback: (error, message) => {
-        if (error) onFailure(new TroupeError('FORBIDDEN', error.message, { cause: error }));
+        if (error) onFailure(forbidden('subscribe', reply));
         else if (statusOf(message) === 503) onFailure(nobody(subject));
-        else deliver(link, message, onMessage);
+        else if (!isStrayAck(message, subject, headers)) deliver(link, message, onMessage);
       },
     });
+    const stopDenials = link.onDenied(link.route(subject), onFailure);
     return {
       reply,
       send: () => {
         if (link.status !== 'connected') return;
-        link.connection.publish(subject, data, { reply, headers: headers && toWire(headers) });
+        link.connection.publish(link.route(subject), data, { reply, headers: headers && toWire(headers) });
       },
       close: () => {
         stopStatus();
+        stopDenials();
         inbox.unsubscribe();
       },
     };
@@ -96,11 +105,12 @@ export class NatsBus implements Bus {
     checkPattern(subject);
     const link = this.#link;
     if (link.status === 'closed') throw offline(subject);
-    const subscription = link.connection.subscribe(subject, {
+    const subscription = link.subscribe(subject, {
       queue: options.queue,
       callback: (error, message) => {
-        if (error) link.trace.log('error', 'NATS closed a subscription', { subject, error: error.message });
-        else deliver(link, message, onMessage);
+        if (!error) return deliver(link, message, onMessage);
+        link.trace.log('error', 'NATS closed a subscription', { subject, error: error.message });
+        for (const subjects of this.#denied) subjects.add(subject);
       },
     });
     return {
@@ -115,8 +125,13 @@ export class NatsBus implements Bus {
     onMessage: (message: Message, endpoint: string) => void,
   ): Promise<Subscription> {
     const subscription = serveOver(this, this.#link, service, onMessage);
-    await this.flush();
-    return subscription;
+    const denied = new Set<string>();
+    this.#denied.add(denied);
+    await this.flush().finally(() => this.#denied.delete(denied));
+    const endpoint = service.endpoints.find(({ subject }) => denied.has(subject));
+    if (!endpoint) return subscription;
+    subscription.unsubscribe();
+    throw forbidden('subscribe', endpoint.subject);
   }
 
   onStatus(listener: (status: BusStatus) => void): () => void {

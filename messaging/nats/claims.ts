@@ -2,7 +2,8 @@
 // it, and hand it on to those that are away for the moment.
 import { TroupeError } from '../../schemas/errors.ts';
 import { askEach } from './every-server.ts';
-import { type Link, openLink } from './link.ts';
+import type { Link } from './link.ts';
+import { openLink } from './open-link.ts';
 import type { NatsOptions } from './options.ts';
 
 const UPDATE = '$SYS.REQ.CLAIMS.UPDATE';

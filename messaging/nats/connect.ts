@@ -2,7 +2,7 @@
 import type { Bus, Store } from '../ports.ts';
 import { NatsBus } from './bus.ts';
 import { type Features, featuresOf } from './features.ts';
-import { openLink } from './link.ts';
+import { openLink } from './open-link.ts';
 import type { NatsOptions } from './options.ts';
 import { NatsStore } from './store.ts';
 

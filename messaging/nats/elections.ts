@@ -8,7 +8,8 @@ import type { Timer } from '../ports.ts';
 import { silentTrace } from '../system/trace.ts';
 import { askEach, placesOf } from './every-server.ts';
 import { featuresOf } from './features.ts';
-import { type Link, openLink } from './link.ts';
+import type { Link } from './link.ts';
+import { openLink } from './open-link.ts';
 import { asSystem, type NatsOptions } from './options.ts';
 import {
   callTo,

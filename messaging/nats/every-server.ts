@@ -1,12 +1,11 @@
 // Questions that every server of a cluster answers for itself.
 import { decode } from '../envelope.ts';
 import type { Link } from './link.ts';
-import type { NatsOptions } from './options.ts';
+import { addressesOf, type NatsOptions } from './options.ts';
 
 /** `host:port` of the servers that were given and of those that they know of. */
-export function placesOf({ connection }: Link, { servers }: NatsOptions): string[] {
-  const given = typeof servers === 'string' ? [servers] : servers;
-  const all = [...given, ...(connection.info?.connect_urls ?? [])];
+export function placesOf({ connection }: Link, options: NatsOptions): string[] {
+  const all = [...addressesOf(options), ...(connection.info?.connect_urls ?? [])];
   return [...new Set(all.map((url) => url.replace(/^\w+:\/\//, '')))];
 }
 

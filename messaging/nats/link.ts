@@ -1,24 +1,23 @@
 // One connection to NATS and what is known of it: up or not, told at each change; requests that never hang. While
 // it is down nothing is queued: a sender hears UNAVAILABLE at once and decides itself.
-import { type ConnectionOptions, errors, type Msg, type NatsConnection } from '@nats-io/transport-node';
+import {
+  errors,
+  type Msg,
+  type NatsConnection,
+  type PermissionViolationError,
+  type Status,
+  type Subscription,
+  type SubscriptionOptions,
+} from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { BusStatus, Clock, Headers, Random, Trace } from '../ports.ts';
 import { Company } from './company.ts';
-import { connect } from './dial.ts';
-import { authenticate, type NatsOptions } from './options.ts';
+import type { NatsOptions } from './options.ts';
 import { Pulse } from './pulse.ts';
 import { type NoReply, ReplyMux } from './reply-mux.ts';
 import { secretToken } from './secret-token.ts';
-import { connectFailure } from './wire.ts';
+import { forbidden } from './wire.ts';
 
-/** The first attempt comes quickly; later ones at a quarter of the time already lost, up to the longest. */
-const RECONNECT_MIN_MS = 50;
-const RECONNECT_MAX_MS = 2_000;
-/** A server that does not answer two of these in a row is taken for dead. */
-const PING_INTERVAL_MS = 5_000;
-const CONNECT_TIMEOUT_MS = 5_000;
-/** Where there is another server to try, one that does not greet us is not waited for. */
-const CONNECT_ONE_OF_MS = 2_000;
 /** Where every server is slow, none is better than another. */
 const LONELY_EACH_MS = 5_000;
 
@@ -34,6 +33,13 @@ export class Link {
   readonly #pulse: Pulse;
   readonly #company: Company;
   readonly #given: number;
+  readonly #jsPrefix: string | undefined;
+  /** True if the connection is the caller's, who alone may close or reconnect it. */
+  readonly #isBorrowed: boolean;
+  /** The subscriptions to remove from a borrowed connection on close. */
+  readonly #subscriptions = new Set<Subscription>();
+  readonly #events: AsyncIterable<Status> & { stop?(): void };
+  readonly #denialListeners = new Set<(subject: string, error: TroupeError) => void>();
   #status: BusStatus = 'connected';
   #staysUntil = 0;
 
@@ -44,6 +50,11 @@ export class Link {
     this.trace = options.trace;
     this.#outage = outage;
     this.#given = given;
+    this.#jsPrefix = options.jsDomain
+      ? `$JS.${options.jsDomain}.API`
+      : options.jsApiPrefix?.replace(/\.$/, '');
+    this.#isBorrowed = options.connection !== undefined;
+    this.#events = connection.status();
     this.#inboxPrefix = options.inboxPrefix ?? '_INBOX';
     this.#pulse = new Pulse(connection, options.clock, () => this.#leave('is not responding'));
     this.#company = new Company(options.clock, () => this.#leave('has lost contact with its peers'));
@@ -57,12 +68,18 @@ export class Link {
     return this.connection.info?.cluster !== undefined;
   }
 
+  /** JetStream in another domain or account can be clustered even if this server is not. */
+  get mayBeReplicated(): boolean {
+    return this.isClustered || this.#jsPrefix !== undefined;
+  }
+
   /** True when there is another server to go to. */
   get hasOthers(): boolean {
     return this.#given > 1 || (this.connection.info?.connect_urls?.length ?? 0) > 1;
   }
 
   get status(): BusStatus {
+    if (this.#isBorrowed && (this.connection.isClosed() || this.connection.isDraining())) return 'closed';
     return this.#status;
   }
 
@@ -77,6 +94,33 @@ export class Link {
   /** A subject that nobody else listens to or can guess, below the prefix that this connection may use. */
   newInbox(): string {
     return `${this.#inboxPrefix}.${secretToken()}`;
+  }
+
+  /** Routes JetStream requests and KV writes to the configured domain or API prefix (ADR-19). */
+  route(subject: string): string {
+    const prefix = this.#jsPrefix;
+    if (prefix === undefined || prefix === '$JS.API') return subject;
+    if (subject.startsWith('$JS.API.')) return prefix + subject.slice('$JS.API'.length);
+    return subject.startsWith('$KV.') ? `${prefix}.${subject}` : subject;
+  }
+
+  /** The subscription ends when this link closes. */
+  subscribe(subject: string, options: SubscriptionOptions): Subscription {
+    const subscription = this.connection.subscribe(subject, options);
+    if (this.#isBorrowed) {
+      this.#subscriptions.add(subscription);
+      void subscription.closed.then(() => this.#subscriptions.delete(subscription));
+    }
+    return subscription;
+  }
+
+  /** Calls the listener when the server denies a publish to `subject`. Returns a function that unsubscribes. */
+  onDenied(subject: string, listener: (error: TroupeError) => void): () => void {
+    const filter = (denied: string, error: TroupeError) => {
+      if (denied === subject) listener(error);
+    };
+    this.#denialListeners.add(filter);
+    return () => this.#denialListeners.delete(filter);
   }
 
   onStatus(listener: (status: BusStatus) => void): () => void {
@@ -107,9 +151,9 @@ export class Link {
     headers: Headers | undefined,
     timeoutMs: number,
   ): Promise<Msg> {
-    if (this.#status !== 'connected') throw offline(subject);
+    if (this.status !== 'connected') throw offline(subject);
     try {
-      return await this.#mux.request(subject, data, headers, timeoutMs);
+      return await this.#mux.request(this.route(subject), data, headers, timeoutMs);
     } catch (error) {
       if (error instanceof errors.ClosedConnectionError) throw offline(subject);
       throw error;
@@ -126,7 +170,7 @@ export class Link {
     try {
       return await this.ask(subject, data, headers, timeoutMs);
     } catch (why) {
-      throw requestFailure(subject, why, timeoutMs);
+      throw requestFailure(this.route(subject), why, timeoutMs);
     }
   }
 
@@ -145,17 +189,19 @@ export class Link {
     this.#neglect();
     this.#mux.close();
     this.#listeners.clear();
+    for (const subscription of this.#subscriptions) subscription.unsubscribe();
     const flushed = new AbortController();
     if (wasUp) {
       const flush = this.connection.flush().catch(() => {});
       await Promise.race([flush, this.clock.sleep(500, flushed.signal)]);
       flushed.abort();
     }
-    await this.connection.close();
+    if (this.#isBorrowed) this.#events.stop?.();
+    else await this.connection.close();
   }
 
   async #follow(): Promise<void> {
-    for await (const event of this.connection.status()) {
+    for await (const event of this.#events) {
       if (this.#status === 'closed') return;
       if (event.type === 'disconnect') this.#lost();
       else if (event.type === 'reconnect') this.#found();
@@ -170,13 +216,14 @@ export class Link {
 
   /** Its connection is dropped, and the client goes to another server. */
   #leave(why: string): void {
+    if (this.#isBorrowed) return;
     this.trace.log('warn', `NATS server ${why}: disconnecting`, { server: this.connection.getServer() });
     void this.connection.reconnect();
   }
 
   /** Watches over the server, where there is another to go to. */
   #attend(): void {
-    if (!this.hasOthers) return;
+    if (!this.hasOthers || this.#isBorrowed) return;
     this.#pulse.start();
     this.#count();
   }
@@ -205,8 +252,12 @@ export class Link {
   }
 
   #refused(error: Error): void {
-    if (error instanceof errors.PermissionViolationError && error.operation === 'publish') {
-      this.#mux.fail(error.subject, 'forbidden');
+    // No instanceof: a borrowed connection may come from another copy of the client package.
+    const { operation, subject } = error as PermissionViolationError;
+    if (operation === 'publish') {
+      const denial = forbidden('publish', subject);
+      this.#mux.fail(subject, denial);
+      for (const listener of [...this.#denialListeners]) listener(subject, denial);
     }
     this.trace.log('warn', 'NATS reports an error', { error: error.message });
   }
@@ -219,63 +270,8 @@ export class Link {
   }
 }
 
-interface Outage {
+export interface Outage {
   since: number | undefined;
-}
-
-export async function openLink(options: NatsOptions): Promise<Link> {
-  const servers = typeof options.servers === 'string' ? [options.servers] : [...options.servers];
-  const outage: Outage = { since: undefined };
-  const reconnectDelayMs = () => {
-    const lostMs = outage.since === undefined ? 0 : options.clock.monotonic() - outage.since;
-    const base = Math.min(RECONNECT_MAX_MS, Math.max(RECONNECT_MIN_MS, lostMs / 4));
-    return Math.round(base * (0.75 + options.random.next() / 2));
-  };
-  const secure = authenticate(options);
-  try {
-    const connection = await connectOnce({
-      servers,
-      name: options.name,
-      ...secure,
-      timeout: options.connectTimeoutMs ?? (servers.length > 1 ? CONNECT_ONE_OF_MS : CONNECT_TIMEOUT_MS),
-      // The one longest left alone, so that one just lost comes last.
-      reconnectToServer: (pool) =>
-        pool.reduce((best, one) => (one.lastConnect < best.lastConnect ? one : best), pool[0]!),
-      pingInterval: PING_INTERVAL_MS,
-      maxPingOut: 2,
-      maxReconnectAttempts: -1,
-      // Credentials may be put right on the server while we wait.
-      ignoreAuthErrorAbort: true,
-      reconnectDelayHandler: reconnectDelayMs,
-      noAsyncTraces: true,
-    });
-    return new Link(connection, { ...options, inboxPrefix: secure.inboxPrefix }, outage, servers.length);
-  } catch (error) {
-    throw connectFailure(error, servers);
-  }
-}
-
-/**
- * Servers that refuse a client tell it of each other all the same, and until it is connected the client would go round
- * between them without end. When those that were given are used up, the last attempt is to hear why.
- */
-async function connectOnce(options: ConnectionOptions): Promise<NatsConnection> {
-  const { reconnectToServer } = options;
-  let isOpen = false;
-  let isRefused = false;
-  const choose: typeof reconnectToServer = (pool, info) => {
-    isRefused = !isOpen && pool.every(({ gossiped }) => gossiped);
-    if (isRefused) throw new Error('none of the configured servers accepted the connection');
-    return reconnectToServer!(pool, info);
-  };
-  try {
-    const connection = await connect({ ...options, reconnectToServer: choose });
-    isOpen = true;
-    return connection;
-  } catch (error) {
-    if (!isRefused) throw error;
-    return await connect({ ...options, ignoreClusterUpdates: true });
-  }
 }
 
 export function offline(subject: string): TroupeError {
@@ -290,11 +286,6 @@ function requestFailure(subject: string, why: unknown, timeoutMs: number): unkno
   switch (why as NoReply) {
     case 'nobody':
       return nobody(subject);
-    case 'forbidden':
-      return new TroupeError(
-        'FORBIDDEN',
-        `${subject}: this NATS user has no permission to publish to the subject`,
-      );
     case 'timeout':
       return new TroupeError('TIMEOUT', `${subject}: no response within ${Math.round(timeoutMs)} ms`);
     case 'disconnected':

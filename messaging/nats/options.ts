@@ -1,9 +1,10 @@
 // What a connection needs to know, and its credentials in the client's words.
-import { readFileSync } from 'node:fs';
+
 import { type PeerCertificate, checkServerIdentity as serverIdentity } from 'node:tls';
-import type { ConnectionOptions, TlsOptions } from '@nats-io/transport-node';
+import { type ConnectionOptions, type NatsConnection, nkeys, type TlsOptions } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Clock, Random, Trace } from '../ports.ts';
+import { hasIdentity, type NatsSettings, parseServerUrl, readSettingFile } from './settings.ts';
 import { readCreds } from './trust.ts';
 import { privateKeyOf, signedText } from './user-key.ts';
 
@@ -14,21 +15,14 @@ export interface Login {
   readonly creds?: string;
 }
 
-export interface NatsOptions {
+export interface NatsOptions extends NatsSettings {
   /** `nats://host:port`, one or more. */
   readonly servers: string | readonly string[];
   /** Shown by the server in its list of connections. */
   readonly name: string;
-  readonly user?: string;
-  readonly pass?: string;
-  readonly token?: string;
-  /** Path of a `.creds` file. Re-read at each connection, to pick up renewed credentials. */
-  readonly creds?: string;
-  /** The CA certificate of the servers, as PEM. If set, TLS is required. */
-  readonly ca?: string;
+  /** An open connection to use in place of `servers` and credentials. It is left open. */
+  readonly connection?: NatsConnection;
   readonly tls?: TlsOptions;
-  /** Prefix of reply subjects. Default: the one that the credentials allow, else `_INBOX`. */
-  readonly inboxPrefix?: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly trace: Trace;
@@ -44,33 +38,61 @@ export interface NatsOptions {
 /** The same way to the servers, as the user of their own account. */
 export function asSystem(options: NatsOptions): NatsOptions {
   const { user, pass, creds } = options.system ?? {};
-  return { ...options, token: undefined, user, pass, creds };
+  return { ...options, token: undefined, nkey: undefined, inboxPrefix: undefined, user, pass, creds };
+}
+
+/** The URLs of the servers, without credentials. */
+export function addressesOf({ servers }: NatsOptions): string[] {
+  return [servers].flat().map((url) => parseServerUrl(url).address);
 }
 
 export function authenticate(options: NatsOptions): ConnectionOptions {
-  const tls =
-    options.ca === undefined ? options.tls : { ...options.tls, ...provenBy(options.ca, options.servers) };
-  const secure = { tls, inboxPrefix: options.inboxPrefix };
+  const secure = { tls: tlsOf(options), inboxPrefix: options.inboxPrefix };
   if (options.creds !== undefined) {
     const path = options.creds;
-    const { inboxPrefix = secure.inboxPrefix } = readCreds(read(path), path);
+    const allowed = readCreds(read(path), path).inboxPrefix;
+    const inboxPrefix = secure.inboxPrefix ?? allowed;
     const authenticator = (nonce = '') => {
       const { jwt, publicKey: nkey, seed } = readCreds(read(path), path);
       return { jwt, nkey, sig: signedText(privateKeyOf(seed), nonce) };
     };
     return { ...secure, inboxPrefix, authenticator };
   }
-  if (options.token !== undefined) return { ...secure, token: options.token };
-  if (options.user !== undefined) return { ...secure, user: options.user, pass: options.pass };
+  if (options.nkey !== undefined) return { ...secure, authenticator: nkeyAuthenticator(options.nkey) };
+  const inUrls = [options.servers].flat().map((url) => parseServerUrl(url).login);
+  const { token, user, pass } = [options, ...inUrls].find(hasIdentity) ?? {};
+  if (token !== undefined) return { ...secure, token };
+  if (user !== undefined) return { ...secure, user, pass };
   return secure;
+}
+
+function nkeyAuthenticator(path: string): ConnectionOptions['authenticator'] {
+  const [seed = ''] = /SU[A-Z2-7]{56}/.exec(readSettingFile(path, 'NKey seed')) ?? [];
+  try {
+    const nkey = nkeys.fromSeed(Buffer.from(seed)).getPublicKey();
+    return (nonce = '') => ({ nkey, sig: signedText(privateKeyOf(seed), nonce) });
+  } catch {
+    throw new TroupeError('SETUP', `${path} does not contain an NKey user seed`);
+  }
+}
+
+function tlsOf(options: NatsOptions): TlsOptions | undefined {
+  const { ca, certFile, keyFile } = options;
+  const tls = ca === undefined ? options.tls : { ...options.tls, ...provenBy(ca, addressesOf(options)) };
+  if (certFile === undefined || keyFile === undefined) return tls;
+  return {
+    ...tls,
+    cert: readSettingFile(certFile, 'TLS certificate'),
+    key: readSettingFile(keyFile, 'TLS key'),
+  };
 }
 
 /**
  * The server must prove that it is one of those given, to this authority. The client itself has no name to compare when
  * it was given an address.
  */
-function provenBy(ca: string, servers: NatsOptions['servers']): TlsOptions {
-  const given = (typeof servers === 'string' ? [servers] : servers).map(hostOf);
+function provenBy(ca: string, servers: readonly string[]): TlsOptions {
+  const given = servers.map(hostOf);
   const checkServerIdentity = (_name: string, certificate: PeerCertificate) => {
     const complaints = given.map((host) => serverIdentity(host, certificate));
     return complaints.includes(undefined) ? undefined : complaints[0];
@@ -84,9 +106,5 @@ function hostOf(server: string): string {
 }
 
 function read(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (cause) {
-    throw new TroupeError('SETUP', `cannot read the NATS credentials in ${path}`, { cause });
-  }
+  return readSettingFile(path, 'NATS credentials');
 }

@@ -26,7 +26,7 @@ export async function patiently<T>(
     try {
       return await attempt();
     } catch (error) {
-      if (!link.isClustered || link.status === 'closed' || !isPassing(error)) throw error;
+      if (!link.mayBeReplicated || link.status === 'closed' || !isPassing(error)) throw error;
       if (clock.monotonic() + pauseMs >= until) throw error;
     }
     await clock.sleep(pauseMs);

@@ -10,6 +10,8 @@ export const REFUSAL = {
   wrongLastSequence: 10071,
   wrongLastSequenceConstant: 10164,
   messageTooLarge: 10054,
+  memoryExceeded: 10028,
+  maxBytesRequired: 10113,
   notEnabled: 10076,
   notEnabledForAccount: 10039,
   clusterIncomplete: 10004,

@@ -1,30 +1,33 @@
 // Requests with one subscription for all replies and one coarse wheel for all time-outs. A promise and a timer of
 // the client's own for each request limit it to a third of what the server can do.
-import type { Msg, NatsConnection, Subscription } from '@nats-io/transport-node';
-import type { Clock, Headers, Timer } from '../ports.ts';
-import { secretToken } from './secret-token.ts';
-import { statusOf, toWire } from './wire.ts';
 
-/**
- * Why no reply came. `nobody`: certainly not delivered. `forbidden`: refused by the server. All others: perhaps
- * delivered.
- */
-export type NoReply = 'nobody' | 'forbidden' | 'timeout' | 'disconnected' | 'closed';
+import type { Msg, NatsConnection, Subscription } from '@nats-io/transport-node';
+import type { TroupeError } from '../../schemas/errors.ts';
+import type { Clock, Headers, Timer } from '../ports.ts';
+import { isStrayAck } from './publish-ack.ts';
+import { secretToken } from './secret-token.ts';
+import { forbidden, statusOf, toWire } from './wire.ts';
+
+/** Why no reply came. `nobody`: certainly not delivered. All others: perhaps delivered. */
+export type NoReply = 'nobody' | 'timeout' | 'disconnected' | 'closed';
 
 interface Waiting {
   readonly subject: string;
+  readonly headers: Headers | undefined;
   readonly resolve: (message: Msg) => void;
-  readonly reject: (why: NoReply) => void;
+  readonly reject: (why: NoReply | TroupeError) => void;
 }
 
 /** A time-out comes at most so much late. */
 const TICK_MS = 20;
+const INBOX_HINT = '. Set an allowed inbox prefix. The request itself may have been delivered.';
 
 export class ReplyMux {
   readonly #connection: NatsConnection;
   readonly #clock: Clock;
   readonly #prefix: string;
-  readonly #subscription: Subscription;
+  /** Undefined after the server denied it. The next request subscribes again, since permissions can change. */
+  #subscription: Subscription | undefined;
   readonly #waiting = new Map<string, Waiting>();
   /** Requests by the tick in which their time is over. */
   readonly #wheel = new Map<number, string[]>();
@@ -35,9 +38,16 @@ export class ReplyMux {
     this.#connection = connection;
     this.#clock = clock;
     this.#prefix = `${inbox}.`;
-    this.#subscription = connection.subscribe(`${this.#prefix}*`, {
+    this.#subscription = this.#subscribe();
+  }
+
+  #subscribe(): Subscription {
+    const subject = `${this.#prefix}*`;
+    return this.#connection.subscribe(subject, {
       callback: (error, message) => {
-        if (!error) this.#replied(message);
+        if (!error) return this.#replied(message);
+        this.#subscription = undefined;
+        this.failAll(forbidden('subscribe', subject, INBOX_HINT));
       },
     });
   }
@@ -46,14 +56,15 @@ export class ReplyMux {
     return this.#waiting.size;
   }
 
-  /** Rejects with a {@link NoReply}; throws what the client throws for a message that cannot be sent. */
+  /** Rejects with a {@link NoReply} or FORBIDDEN; throws what the client throws for a message that cannot be sent. */
   request(subject: string, data: Uint8Array, headers: Headers | undefined, timeoutMs: number): Promise<Msg> {
     const id = secretToken();
     return new Promise((resolve, reject) => {
-      this.#waiting.set(id, { subject, resolve, reject });
+      this.#waiting.set(id, { subject, headers, resolve, reject });
       this.#arm(id, timeoutMs);
       const reply = this.#prefix + id;
       try {
+        this.#subscription ??= this.#subscribe();
         this.#connection.publish(subject, data, headers ? { reply, headers: toWire(headers) } : { reply });
       } catch (error) {
         this.#waiting.delete(id);
@@ -63,14 +74,14 @@ export class ReplyMux {
   }
 
   /** All that are under way fail. */
-  failAll(why: NoReply): void {
+  failAll(why: NoReply | TroupeError): void {
     const waiting = [...this.#waiting.values()];
     this.#waiting.clear();
     for (const one of waiting) one.reject(why);
   }
 
   /** Those under way to this subject fail. */
-  fail(subject: string, why: NoReply): void {
+  fail(subject: string, why: NoReply | TroupeError): void {
     for (const [id, one] of this.#waiting) {
       if (one.subject !== subject) continue;
       this.#waiting.delete(id);
@@ -81,13 +92,13 @@ export class ReplyMux {
   close(): void {
     this.failAll('closed');
     this.#wheelTimer?.cancel();
-    this.#subscription.unsubscribe();
+    this.#subscription?.unsubscribe();
   }
 
   #replied(message: Msg): void {
     const id = message.subject.slice(this.#prefix.length);
     const one = this.#waiting.get(id);
-    if (!one) return;
+    if (!one || isStrayAck(message, one.subject, one.headers)) return;
     this.#waiting.delete(id);
     if (statusOf(message) === 503) one.reject('nobody');
     else one.resolve(message);

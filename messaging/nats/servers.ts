@@ -8,7 +8,8 @@ import type { ServerFacts } from '../ports.ts';
 import { connect } from './dial.ts';
 import { askEach, placesOf } from './every-server.ts';
 import { featuresOf } from './features.ts';
-import { type Link, openLink } from './link.ts';
+import type { Link } from './link.ts';
+import { openLink } from './open-link.ts';
 import { asSystem, authenticate, type NatsOptions } from './options.ts';
 
 /** Answered by every server to a user of the system account; to others nobody answers. */
@@ -95,7 +96,7 @@ function syncIn(version: string, config: NonNullable<ServerAnswer['data']>['conf
 /** The servers that were given and those that they know of, each by its greeting. */
 async function greeted(link: Link, options: NatsOptions): Promise<ServerFacts[]> {
   const { info } = link.connection;
-  const places = link.isClustered ? placesOf(link, options) : [];
+  const places = link.isClustered && !options.connection ? placesOf(link, options) : [];
   const others = await Promise.all(places.map((place) => greeting(place, authenticate(options))));
   const own = { server: { name: info?.server_name, ver: info?.version } };
   return [factsIn(own), ...others].filter((facts) => facts !== undefined);

@@ -7,6 +7,7 @@ import { checkOptions, checkSettings, settingsOf } from '../buckets.ts';
 import { checkBucketName } from '../checks.ts';
 import { sharedEnding } from '../ending.ts';
 import type { Bucket, BucketOptions, Durability, Store } from '../ports.ts';
+import { fitToAccount, isTransient } from './account-limits.ts';
 import { NatsBucket } from './bucket.ts';
 import { durabilityOf } from './durability.ts';
 import { Elections } from './elections.ts';
@@ -104,8 +105,11 @@ export class NatsStore implements Store {
     } catch (error) {
       if (!isRefused(error, REFUSAL.streamNotFound)) throw refusalToError(error, `bucket "${name}"`);
     }
-    const replicas = options.replicas ?? (this.#link.isClustered ? CLUSTER_REPLICAS : undefined);
-    return this.#create(streamConfig(name, { ...options, replicas }, this.#link.serverVersion));
+    const replicas = options.replicas ?? (this.#link.mayBeReplicated ? CLUSTER_REPLICAS : undefined);
+    return this.#create(
+      streamConfig(name, { ...options, replicas }, this.#link.serverVersion),
+      options.replicas === undefined,
+    );
   }
 
   #info(stream: string): Promise<StreamInfo> {
@@ -113,13 +117,18 @@ export class NatsStore implements Store {
   }
 
   /** Creates the stream; when somebody else was quicker, theirs is looked at. */
-  async #create(config: StreamConfig): Promise<StreamInfo> {
+  async #create(config: StreamConfig, hasDefaultReplicas = false): Promise<StreamInfo> {
     const isAlone = (error: unknown) => isRefused(error, REFUSAL.clusterNoPeers);
     const create = () => patiently(this.#link, ELECTION_MS, isLeaderless, () => this.#api.create(config));
     try {
       return await patiently(this.#link, GATHERING_MS, isAlone, create);
     } catch (error) {
       if (isRefused(error, REFUSAL.streamNameInUse)) return this.#info(config.name);
+      // A leaf node does not reveal whether the JetStream behind it is clustered.
+      if (hasDefaultReplicas && isRefused(error, REFUSAL.replicasNotSupported))
+        return this.#create({ ...config, num_replicas: 1 });
+      const fitted = await fitToAccount(config, error, () => this.#api.account());
+      if (fitted) return this.#create(fitted, hasDefaultReplicas);
       if (isRefused(error, REFUSAL.clusterNoPeers) || isRefused(error, REFUSAL.replicasNotSupported)) {
         throw tooFewServers(config, error);
       }
@@ -187,7 +196,7 @@ function streamConfig(bucket: string, options: BucketOptions, version: string): 
 function settingsOfStream(config: StreamConfig) {
   return {
     history: config.max_msgs_per_subject,
-    storage: config.storage,
+    storage: isTransient(config) ? ('memory' as const) : config.storage,
     maxAgeMs: Math.round(config.max_age / NANOS_PER_MS),
     replicas: config.num_replicas,
   };

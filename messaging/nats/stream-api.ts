@@ -32,7 +32,15 @@ export interface StreamInfo {
 
 export interface AccountInfo {
   readonly storage: number;
-  readonly limits: { readonly max_storage: number };
+  readonly memory?: number;
+  readonly reserved_storage?: number;
+  readonly reserved_memory?: number;
+  readonly limits: {
+    readonly max_storage: number;
+    readonly max_memory?: number;
+    readonly storage_max_stream_bytes?: number;
+    readonly memory_max_stream_bytes?: number;
+  };
   readonly tiers?: Readonly<Record<string, AccountInfo>>;
 }
 

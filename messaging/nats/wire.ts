@@ -52,3 +52,10 @@ export function connectFailure(error: unknown, servers: readonly string[]): Trou
 function withoutSecrets(text: string): string {
   return text.replace(/\/\/[^/@\s]*@/g, '//');
 }
+
+export function forbidden(operation: 'publish' | 'subscribe', subject: string, hint = ''): TroupeError {
+  return new TroupeError(
+    'FORBIDDEN',
+    `${subject}: this NATS user has no permission to ${operation} to the subject${hint}`,
+  );
+}

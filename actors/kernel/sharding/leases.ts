@@ -51,7 +51,7 @@ export class Leases {
 
   /** Resolves when what there is has been read. */
   start(): Promise<void> {
-    return new Promise<void>((resolve) => void this.follow(resolve));
+    return new Promise<void>((resolve, reject) => void this.follow(resolve, reject));
   }
 
   stop(): void {
@@ -107,7 +107,7 @@ export class Leases {
     }
   }
 
-  private async follow(onCurrent: () => void): Promise<void> {
+  private async follow(onCurrent: () => void, onDenied: (error: Error) => void): Promise<void> {
     const { bucket, clock, trace } = this.options;
     const { signal } = this.stopping;
     for (let failures = 0; !signal.aborted; failures += 1) {
@@ -125,6 +125,7 @@ export class Leases {
           this.options.onChange();
         }
       } catch (error) {
+        if (hasCode(error, 'FORBIDDEN')) onDenied(error);
         trace.log('warn', 'the lease watch closed', { message: String(error) });
       }
       if (!signal.aborted) await clock.sleep(backOff(failures, FIRST_RETRY_MS, MOST_RETRY_MS), signal);

@@ -27,7 +27,7 @@ export class View {
   private readonly options: ViewOptions;
   private readonly kinds = new Map<string, Map<string, ViewEntry>>();
   private readonly listeners = new ChangeListeners();
-  private readonly waiting: { revision: number; wake: () => void }[] = [];
+  private readonly waiting: { revision: number; wake: (error?: Error) => void }[] = [];
   private readonly stopping = new AbortController();
   private readonly gapListeners = new Set<() => void>();
   private readonly backlog: Backlog;
@@ -88,19 +88,20 @@ export class View {
     for (const entries of this.kinds.values()) yield* entries.values();
   }
 
-  /** Resolves when `revision` has been seen; rejects with TIMEOUT after `withinMs`. */
+  /** Resolves when `revision` has been seen; rejects with TIMEOUT after `withinMs`, or FORBIDDEN. */
   async reach(revision: number, withinMs = 10_000): Promise<void> {
     if (this.whole && this.latest >= revision) return;
     await new Promise<void>((resolve, reject) => {
-      const waiter = { revision, wake: resolve };
+      const waiter = { revision, wake: (_error?: Error) => {} };
       const timer = this.options.clock.after(withinMs, () => {
         this.waiting.splice(this.waiting.indexOf(waiter), 1);
         const text = `"${this.options.bucket.name}" was not read up to revision ${revision} within ${withinMs} ms`;
         reject(new TroupeError('TIMEOUT', `${text} (at ${this.latest})`));
       });
-      waiter.wake = () => {
+      waiter.wake = (error) => {
         timer.cancel();
-        resolve();
+        if (error) reject(error);
+        else resolve();
       };
       this.waiting.push(waiter);
     });
@@ -175,6 +176,7 @@ export class View {
         }
       } catch (error) {
         if (hasCode(error, 'GONE')) resumable = false;
+        if (hasCode(error, 'FORBIDDEN')) for (const { wake } of this.waiting.splice(0)) wake(error);
         trace.log('warn', 'the bucket watch closed', { bucket: bucket.name, message: String(error) });
       }
       if (!signal.aborted) await clock.sleep(backOff(failures, FIRST_RETRY_MS, MOST_RETRY_MS), signal);

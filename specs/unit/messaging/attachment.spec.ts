@@ -17,6 +17,8 @@ function scene(newest: { seq: number | undefined; fails?: number }, waiting = 0,
     status: 'connected',
     isClustered,
     newInbox: () => 'inbox',
+    route: (subject: string) => subject,
+    onDenied: () => () => {},
     onStatus: () => () => {},
     connection: {
       publish: () => {},

@@ -1,0 +1,34 @@
+// The global NATS connection flags, named as in the `nats` command.
+import { type Command, Option } from 'commander';
+import type { ContextChoice } from '../daemon/context.ts';
+import { UsageError } from './errors.ts';
+
+const FLAGS = [
+  ['--context <name>', 'use this context of the nats command'],
+  ['--creds <path>', 'NATS credentials file'],
+  ['--nkey <path>', 'file with an NKey user seed'],
+  ['--tlsca <path>', 'CA certificate of the NATS servers'],
+  ['--tlscert <path>', 'TLS client certificate for NATS'],
+  ['--tlskey <path>', 'private key of the TLS client certificate'],
+  ['--js-domain <name>', 'JetStream domain that stores the cluster'],
+  ['--js-api-prefix <subject>', 'prefix of an imported JetStream API'],
+  ['--inbox-prefix <subject>', 'prefix of NATS reply subjects'],
+] as const;
+
+/** These commands connect only through a context file or a join token. */
+const LOCAL_COMMANDS = ['credential', 'demo', 'down', 'host', 'lab', 'node', 'stop', 'systemd-unit', 'token'];
+
+export function declareConnectionFlags(program: Command): void {
+  for (const [flag, help] of FLAGS) program.option(flag, help);
+}
+
+/** The name of the first connection flag that was given. */
+export function givenConnectionFlag(globals: ContextChoice): string | undefined {
+  return FLAGS.map(([flag]) => new Option(flag)).find((option) => option.attributeName() in globals)?.long;
+}
+
+/** Errors: a UsageError if the command would ignore a flag. */
+export function checkConnectionFlags(command: string, globals: ContextChoice): void {
+  const flag = LOCAL_COMMANDS.includes(command) && givenConnectionFlag(globals);
+  if (flag) throw new UsageError(`${flag} does not apply to "troupe ${command}"`, command);
+}

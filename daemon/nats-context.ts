@@ -1,0 +1,129 @@
+// Reads and writes the named contexts of the `nats` command, and reads its environment variables.
+import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { homedir } from 'node:os';
+import { dirname, join, resolve } from 'node:path';
+import { mergeSettings, type NatsSettings, pickSettings, readCaFile } from '../messaging/nats/settings.ts';
+import { TroupeError } from '../schemas/errors.ts';
+
+type Env = Readonly<Record<string, string | undefined>>;
+
+export interface NatsContext extends NatsSettings {
+  /** Server URLs, separated by commas. */
+  readonly server: string;
+  /** Set if `troupe nats context` wrote the context. */
+  readonly cluster?: string;
+}
+
+const DESCRIPTION = /^Troupe cluster "(.+)"$/;
+const UNSUPPORTED = ['nsc', 'socks_proxy', 'user_jwt', 'user_seed', 'tls_first', 'windows_cert_store'];
+
+function pathOf(name: string, env: Env): string {
+  if (name === '' || /\.\.|[/\\]/.test(name))
+    throw new TroupeError('SETUP', `invalid NATS context name "${name}"`);
+  return resolve(
+    env.XDG_CONFIG_HOME || join(env.HOME ?? homedir(), '.config'),
+    'nats/context',
+    `${name}.json`,
+  );
+}
+
+async function readFields(path: string): Promise<Record<string, unknown> | undefined> {
+  try {
+    const fields = JSON.parse((await readFile(path, 'utf8')).trim());
+    if (typeof fields === 'object' && fields !== null && !Array.isArray(fields)) return fields;
+  } catch (error) {
+    // A parse error is not shown, because it quotes the file, which may hold a password.
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === 'ENOENT') return undefined;
+    if (code) throw new TroupeError('SETUP', `cannot read the NATS context ${path}: ${code}`);
+  }
+  throw new TroupeError('SETUP', `the NATS context ${path} is not a JSON object in UTF-8`);
+}
+
+/** Errors: `SETUP`. */
+export async function loadNatsContext(name: string, env: Env): Promise<NatsContext> {
+  const path = pathOf(name, env);
+  const fields = await readFields(path);
+  if (!fields) throw new TroupeError('SETUP', `unknown NATS context "${name}": there is no ${path}`);
+  const unsupported = UNSUPPORTED.find((field) => fields[field]);
+  if (unsupported) throw new TroupeError('SETUP', `NATS context "${name}": ${unsupported} is not supported`);
+  const text = (field: string): string | undefined => {
+    const value = fields[field] ?? '';
+    if (typeof value === 'string') return value || undefined;
+    throw new TroupeError('SETUP', `NATS context "${name}": ${field} must be a string`);
+  };
+  const file = (field: string) => absolutePath(text(field)?.replace(/^~(?=\/)/, () => env.HOME ?? homedir()));
+  return {
+    server: text('url') ?? 'nats://127.0.0.1:4222',
+    cluster: DESCRIPTION.exec(text('description') ?? '')?.[1],
+    ...pickSettings({
+      user: text('user'),
+      pass: text('password'),
+      token: text('token'),
+      creds: file('creds'),
+      nkey: file('nkey'),
+      ca: readCaFile(file('ca')),
+      certFile: file('cert'),
+      keyFile: file('key'),
+      jsDomain: text('jetstream_domain'),
+      jsApiPrefix: text('jetstream_api_prefix'),
+      inboxPrefix: text('inbox_prefix'),
+    }),
+  };
+}
+
+/** Undefined unless NATS_URL or NATS_CONTEXT is set. Errors: `SETUP`. */
+export async function natsEnvironment(env: Env): Promise<NatsContext | undefined> {
+  const named = env.NATS_CONTEXT ? await loadNatsContext(env.NATS_CONTEXT, env) : undefined;
+  const server = env.NATS_URL || named?.server;
+  if (!server) return undefined;
+  const text = (name: string) => env[`NATS_${name}`] || undefined;
+  const settings = mergeSettings(named ?? {}, {
+    user: text('USER'),
+    pass: text('PASSWORD'),
+    token: text('TOKEN'),
+    creds: absolutePath(text('CREDS')),
+    nkey: absolutePath(text('NKEY')),
+    ca: readCaFile(text('CA')),
+    certFile: absolutePath(text('CERT')),
+    keyFile: absolutePath(text('KEY')),
+  });
+  return { ...settings, server, cluster: named?.cluster };
+}
+
+/** Returns the path of the file. Errors: `SETUP` if the name belongs to a context that Troupe did not write. */
+export async function saveNatsContext(name: string, context: NatsContext, env: Env): Promise<string> {
+  const path = pathOf(name, env);
+  const existing = await readFields(path);
+  if (existing && !DESCRIPTION.test(String(existing.description)))
+    throw new TroupeError('SETUP', `the NATS context "${name}" already exists: choose another name`);
+  await mkdir(dirname(path), { recursive: true, mode: 0o700 });
+  const caFile = path.replace(/json$/, 'troupe-ca.crt');
+  if (context.ca) await writeFile(caFile, context.ca);
+  const fields = {
+    ...existing,
+    description: `Troupe cluster "${context.cluster}"`,
+    url: context.server,
+    user: context.user,
+    password: context.pass,
+    token: context.token,
+    creds: context.creds,
+    nkey: context.nkey,
+    ca: context.ca && caFile,
+    cert: context.certFile,
+    key: context.keyFile,
+    jetstream_domain: context.jsDomain,
+    jetstream_api_prefix: context.jsApiPrefix,
+    inbox_prefix: context.inboxPrefix,
+  };
+  const draft = `${path}.new`;
+  await rm(draft, { force: true });
+  await writeFile(draft, `${JSON.stringify(fields, null, 2)}\n`, { mode: 0o600, flag: 'wx' });
+  await rename(draft, path);
+  return path;
+}
+
+/** Paths are saved for processes that have another working directory. */
+export function absolutePath(path: string | undefined): string | undefined {
+  return path === undefined ? undefined : resolve(path);
+}

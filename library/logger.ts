@@ -1,0 +1,30 @@
+// Adapts a pino-compatible logger to the Trace port.
+import type { Trace, TraceLevel } from '../messaging/ports.ts';
+import { silentTrace } from '../messaging/system/index.ts';
+import { TroupeError } from '../schemas/errors.ts';
+
+/** The part of pino's interface that Troupe uses. `console` also fits. */
+export type Logger = Record<TraceLevel, (fields: object, message: string) => void>;
+
+const LEVELS = ['debug', 'info', 'warn', 'error'] as const;
+
+/** Errors: `BAD_REQUEST`. */
+export function traceOf({ logger, trace }: { readonly logger?: Logger; readonly trace?: Trace }): Trace {
+  if (logger === undefined) return trace ?? silentTrace;
+  if (trace) throw new TroupeError('BAD_REQUEST', 'logger and trace cannot be used together');
+  if (LEVELS.some((level) => typeof logger?.[level] !== 'function'))
+    throw new TroupeError('BAD_REQUEST', `logger must have the methods ${LEVELS.join(', ')}`);
+  return loggerTrace(logger, {});
+}
+
+function loggerTrace(logger: Logger, bound: Record<string, unknown>): Trace {
+  return {
+    log(level, message, more) {
+      const fields = { ...bound, ...more };
+      const { error, ...others } = fields;
+      // pino serializes an Error only under the key `err`.
+      logger[level](error instanceof Error ? { ...others, err: error } : fields, message);
+    },
+    with: (more) => loggerTrace(logger, { ...bound, ...more }),
+  };
+}

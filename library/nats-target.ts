@@ -1,0 +1,33 @@
+// Resolves the NATS options of `connect`, `hostKinds` and `startCluster`.
+import { loadNatsContext, type NatsContext } from '../daemon/nats-context.ts';
+import type { NatsOptions } from '../messaging/nats/index.ts';
+import { mergeSettings, type NatsSettings, readCaFile } from '../messaging/nats/settings.ts';
+import { TroupeError } from '../schemas/errors.ts';
+
+/** How to reach NATS: by `servers`, by `context` or over an existing `connection`. */
+export interface NatsTarget extends NatsSettings {
+  /** `nats://host:port`, one or more. A URL may contain `token@` or `user:password@`. */
+  readonly servers?: string | readonly string[];
+  /** Name of a context of the `nats` command. The other options override its values. */
+  readonly context?: string;
+  /** Your own connection from `@nats-io/transport-node` 3. Troupe leaves it open. */
+  readonly connection?: NatsOptions['connection'];
+  /** Path of the servers' CA certificate, in place of `ca`. */
+  readonly caFile?: string;
+}
+
+type ResolvedTarget = NatsSettings &
+  Pick<NatsOptions, 'servers' | 'connection'> & { readonly cluster?: string };
+
+/** `defaults` apply if the target names no context. Errors: `SETUP`. */
+export async function resolveTarget(target: NatsTarget, defaults?: NatsContext): Promise<ResolvedTarget> {
+  const { context, caFile, ...options } = target;
+  if (target.ca !== undefined && caFile !== undefined)
+    throw new TroupeError('SETUP', 'ca and caFile cannot be used together');
+  const base = context === undefined ? defaults : await loadNatsContext(context, process.env);
+  const servers = target.servers ?? base?.server.split(',');
+  if (servers === undefined && !target.connection)
+    throw new TroupeError('SETUP', 'the NATS options need servers, context or connection');
+  const settings = mergeSettings(base ?? {}, { ...target, ca: target.ca ?? readCaFile(caFile) });
+  return { ...options, ...settings, servers: servers ?? [], cluster: base?.cluster };
+}

@@ -1,0 +1,36 @@
+// Adapts the configuration of a new stream to the limits of the account, after JetStream has rejected it.
+import { isRefused, REFUSAL } from './refusals.ts';
+import type { AccountInfo, StreamConfig } from './stream-api.ts';
+
+const MIB = 1_048_576;
+/** Marks a stream that uses file storage in place of memory. */
+const ON_DISK = 'Transient Troupe data, on disk because memory storage is unavailable';
+
+export function isTransient({ storage, description }: StreamConfig): boolean {
+  return storage === 'memory' || description === ON_DISK;
+}
+
+/** The configuration to try next; undefined if no change can help. */
+export async function fitToAccount(
+  config: StreamConfig,
+  error: unknown,
+  account: () => Promise<AccountInfo | undefined>,
+): Promise<StreamConfig | undefined> {
+  if (config.storage === 'memory' && isRefused(error, REFUSAL.memoryExceeded))
+    return { ...config, storage: 'file', description: ON_DISK, max_bytes: -1 };
+  if (config.max_bytes === -1 && isRefused(error, REFUSAL.maxBytesRequired))
+    return { ...config, max_bytes: maxBytesFor(config, await account()) };
+  return undefined;
+}
+
+/** `max_bytes` reserves quota, so a stream takes only a share of what is free. */
+function maxBytesFor(config: StreamConfig, account: AccountInfo | undefined): number {
+  const [defaultBytes, share] = isTransient(config) ? [64 * MIB, 1 / 8] : [1_024 * MIB, 1 / 2];
+  const tier = account?.tiers?.[`R${config.num_replicas}`] ?? account;
+  if (!tier) return defaultBytes;
+  const type = config.storage === 'memory' ? 'memory' : 'storage';
+  const takenBytes = Math.max(tier[type] ?? 0, tier[`reserved_${type}`] ?? 0);
+  const freeBytes = (tier.limits[`max_${type}`] ?? -1) - takenBytes;
+  const limits = [(freeBytes * share) / config.num_replicas, tier.limits[`${type}_max_stream_bytes`] ?? -1];
+  return Math.floor(Math.min(defaultBytes, ...limits.filter((bytes) => bytes >= 1)));
+}

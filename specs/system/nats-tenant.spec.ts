@@ -1,0 +1,179 @@
+// Troupe on NATS servers that it does not own: other streams, domains, imports, account limits and permissions.
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { connect as dial, type NatsConnection } from '@nats-io/transport-node';
+import { streamChecks } from '../../cli/doctor/stream-checks.ts';
+import { connect, connectNats, silentTrace, startCluster, systemClock, systemRandom } from '../../index.ts';
+import { decode, encode } from '../../messaging/envelope.ts';
+import type { NatsSettings } from '../../messaging/nats/settings.ts';
+import type { StreamInfo } from '../../messaging/nats/stream-api.ts';
+import { expectPodRuns, JETSTREAM, userNats } from '../support/user-nats.ts';
+
+const MIB = 1_048_576;
+const APP = { user: 'app', pass: 'spec' };
+
+async function open(servers: string, settings: NatsSettings = {}) {
+  const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace };
+  const world = await connectNats({ servers, name: 'spec', ...settings, ...ports });
+  return { ...world, [Symbol.asyncDispose]: world.close };
+}
+
+async function api(tool: NatsConnection, verb: string, body: object = {}): Promise<StreamInfo> {
+  const answer = (
+    await tool.request(`$JS.API.${verb}`, encode(body), { timeout: 10_000 })
+  ).json<StreamInfo>();
+  expect(answer).not.toHaveProperty('error');
+  return answer;
+}
+
+describe('a stream on the subjects of the cluster', () => {
+  test.each([
+    ['acknowledges', {}],
+    ['rejects', { max_msgs: 1, discard: 'new' }],
+  ])('that %s messages does not break it', async (_, limits) => {
+    await using server = await userNats('jetstream { store_dir: store, domain: hub }');
+    await using tool = await dial({ servers: server.url });
+    await api(tool, 'STREAM.CREATE.AUDIT', { name: 'AUDIT', subjects: ['troupe.dev.>'], ...limits });
+    await using cluster = await startCluster({ nats: { servers: server.url }, hosts: 2 });
+    const invalid = '{ apiVersion: v1, kind: Pod, metadata: { name: bad }, spec: { containers: [] } }';
+    await expect(cluster.apply(invalid)).rejects.toMatchObject({ code: 'INVALID' });
+    await expectPodRuns(cluster);
+    await cluster.pod('web').delete();
+    await cluster.pod('web').untilGone({ withinMs: 30_000 });
+    expect((await api(tool, 'STREAM.INFO.AUDIT')).state.messages).toBeGreaterThan(0);
+  });
+
+  test('does not hide plain replies, or the acknowledgement of a deliberate publish', async () => {
+    await using server = await userNats(JETSTREAM);
+    await using tool = await dial({ servers: server.url });
+    await using world = await open(server.url);
+    tool.subscribe('troupe.dev.storage.>', { callback: (_, message) => void message.respond(message.data) });
+    await api(tool, 'STREAM.CREATE.AUDIT', { name: 'AUDIT', subjects: ['troupe.dev.>'] });
+    const timeoutMs = 10_000;
+    for (const body of [{}, { error: { code: 1 } }, { stream: 'a' }, { stream: 'a', seq: 1, path: '/' }]) {
+      const reply = await world.bus.request('troupe.dev.storage.own.create', encode(body), { timeoutMs });
+      expect(decode(reply.data)).toEqual(body);
+    }
+    const ack = await world.bus.request('troupe.dev.fact.a', encode({}), {
+      timeoutMs,
+      headers: { 'Nats-Msg-Id': 'a' },
+    });
+    expect(decode(ack.data)).toEqual({ stream: 'AUDIT', seq: 5 });
+  });
+
+  test.each([
+    ['troupe.dev.>', 'warning'],
+    ['troupe.*.api.*.secrets.>', 'warning'],
+    ['troupe.dev.fact.>', 'ok'],
+    ['troupe.other.>', 'ok'],
+  ])('doctor rates %s as %s', async (subject, verdict) => {
+    await using server = await userNats(JETSTREAM);
+    await using tool = await dial({ servers: server.url });
+    await using world = await open(server.url);
+    await api(tool, 'STREAM.CREATE.AUDIT', { name: 'AUDIT', subjects: [subject] });
+    const found = expect.stringMatching(verdict === 'ok' ? /^none/ : /"AUDIT".*Secrets/);
+    expect(await streamChecks(world.bus, 'dev')).toMatchObject([{ verdict, found }]);
+  });
+});
+
+test('a cluster on a leaf node stores its objects in the domain of the hub', async () => {
+  await using hub = await userNats(
+    'jetstream { store_dir: store, domain: hub }\nleafnodes { host: "127.0.0.1", port: -1 }',
+  );
+  const remote = await hub.logged(/leafnode connections on (\S+)\n/);
+  await using leaf = await userNats(
+    `jetstream { store_dir: store, domain: edge }\nleafnodes { remotes: [{ url: "nats://${remote}" }] }`,
+  );
+  await using cluster = await startCluster({ nats: { servers: leaf.url, jsDomain: 'hub' } });
+  await expectPodRuns(cluster);
+  await using atHub = await open(hub.url);
+  expect(await (await atHub.store.bucket('troupe_dev')).get('pods.default.web')).toMatchObject({
+    operation: 'put',
+  });
+  await using atLeaf = await dial({ servers: leaf.url });
+  expect(await api(atLeaf, 'STREAM.NAMES')).toMatchObject({ total: 0 });
+});
+
+test('a cluster uses the JetStream API of another account through a prefix', async () => {
+  await using server = await userNats(`${JETSTREAM}
+accounts {
+  STORE { jetstream: enabled, exports: [{ service: "$JS.API.>", response_type: stream }, { service: "$KV.>" }] }
+  APP { users: [{ user: app, password: spec }], imports: [
+    { service: { account: STORE, subject: "$JS.API.>" }, to: "shared.>" }
+    { service: { account: STORE, subject: "$KV.>" }, to: "shared.$KV.>" }
+  ] }
+}`);
+  await using cluster = await startCluster({ nats: { servers: server.url, ...APP, jsApiPrefix: 'shared' } });
+  await expectPodRuns(cluster);
+});
+
+test.each([
+  ['max_mem: 64MB, max_file: 128MB, max_bytes_required: true', 64 * MIB, 'memory'],
+  ['max_mem: 0, max_file: 128MB', -1, 'file'],
+  ['max_mem: 0, max_file: 128MB, max_bytes_required: true, disk_max_stream_bytes: 10MB', 10 * MIB, 'file'],
+])('a cluster starts and restarts in an account with %s', async (limits, maxBytes, leaseStorage) => {
+  await using server = await userNats(`${JETSTREAM}
+accounts { APP { jetstream { ${limits} }, users: [{ user: app, password: spec }] } }`);
+  const nats = { servers: server.url, ...APP };
+  for (const name of ['first', 'second']) {
+    await using cluster = await startCluster({ nats });
+    await expectPodRuns(cluster, name);
+  }
+  await using tool = await dial(nats);
+  expect((await api(tool, 'STREAM.INFO.KV_troupe_dev')).config.max_bytes).toBe(maxBytes);
+  expect((await api(tool, 'STREAM.INFO.KV_troupe_dev_leases')).config.storage).toBe(leaseStorage);
+});
+
+describe('permissions', () => {
+  const denying = (operation: string, subject: string) =>
+    userNats(`${JETSTREAM}
+authorization { users: [{ user: app, password: spec, permissions: { ${operation}: { deny: ["${subject}"] } } }] }`);
+
+  test('those in the guide are sufficient', async () => {
+    const guide = readFileSync(join(import.meta.dirname, '../../docs/guides/shared-nats.md'), 'utf8');
+    await using server = await userNats(`${JETSTREAM}\n${/^authorization \{.*?^\}/ms.exec(guide)![0]}`);
+    const violations: string[] = [];
+    const log = (fields: object) =>
+      violations.push(...(JSON.stringify(fields).match(/Permissions Violation.*/) ?? []));
+    const logger = { debug: log, info: log, warn: log, error: log };
+    const as = (user: string) => ({
+      servers: server.url,
+      user,
+      pass: 'CHANGE-ME',
+      inboxPrefix: `_TROUPE.${user}`,
+    });
+    {
+      await using _cluster = await startCluster({ nats: as('cluster'), logger });
+      await using client = await connect({ ...as('client'), logger });
+      await expectPodRuns(client);
+      for await (const _chunk of client.logs('web')) break;
+    }
+    expect(violations).toEqual([]);
+  });
+
+  test.each([
+    ['subscribe', '_INBOX.'],
+    ['subscribe', 'troupe.dev.'],
+    ['publish', '$JS.API.STREAM.CREATE.'],
+    ['publish', '$JS.API.CONSUMER.CREATE.'],
+    ['publish', '$JS.API.CONSUMER.MSG.NEXT.'],
+    ['publish', '$JS.API.CONSUMER.CREATE.KV_troupe_dev_leases.'],
+    ['publish', '$KV.troupe_dev.'],
+  ])('a cluster that may not %s to %s> fails with the subject', async (operation, prefix) => {
+    await using server = await denying(operation, `${prefix}>`);
+    await expect(startCluster({ nats: { servers: server.url, ...APP } })).rejects.toMatchObject({
+      code: 'FORBIDDEN',
+      message: expect.stringContaining(prefix),
+    });
+  });
+
+  test('a denied streaming request fails with the subject', async () => {
+    await using server = await denying('publish', 'troupe.dev.api.watch.>');
+    await using world = await open(server.url, APP);
+    const replies = world.bus.stream('troupe.dev.api.watch.pods._._', encode({}), { idleMs: 0 });
+    await expect(replies[Symbol.asyncIterator]().next()).rejects.toMatchObject({
+      code: 'FORBIDDEN',
+      message: 'troupe.dev.api.watch.pods._._: this NATS user has no permission to publish to the subject',
+    });
+  });
+});
