@@ -5,7 +5,7 @@ import { scale } from '../../../actors/workload/scale.ts';
 test('a host that was away carries out nothing that came meanwhile: it may have been undone since', async () => {
   const asked: unknown[] = [];
   const router = { ask: async (id: unknown) => void asked.push(id) };
-  const host = { name: 'h1', isHeard: false, router } as unknown as Host;
+  const host = { name: 'h1', isHeard: false, router, registry: new Map() } as unknown as Host;
   const id = { plural: 'deployments', namespace: 'default', name: 'web' };
   const late = scale(id, { spec: { replicas: 9 } }, host, { id: 'late' });
   await expect(late).rejects.toMatchObject({ code: 'UNAVAILABLE' });
