@@ -36,6 +36,9 @@ export {
   type RemoteInput,
   type RemoteProcess,
 } from './messaging/client/index.ts';
+export type * from './messaging/client/kind-types.ts';
+export type { ObjectRef } from './messaging/client/object-ref.ts';
+export type { RefOf, Resource, ResourceOptions } from './messaging/client/resource.ts';
 export type * from './messaging/client/types.ts';
 export { ManualClock, memoryNetwork, seededRandom } from './messaging/memory/index.ts';
 export { connectNats } from './messaging/nats/index.ts';

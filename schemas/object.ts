@@ -4,6 +4,9 @@ import { meta } from './meta.ts';
 import { anyText, anything, flag, int64, text, time } from './scalars.ts';
 import { list, map, type Shape, struct } from './shape.ts';
 
+/** The annotation in which `apply` stores the last manifest. kubectl uses the same one. */
+export const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
+
 export interface OwnerReference {
   apiVersion: string;
   kind: string;

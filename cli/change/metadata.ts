@@ -1,5 +1,7 @@
 // What `label` and `annotate` have in common: words on objects that are set, changed and taken away, one object after
 // another, each by a patch that is refused when the object has changed meanwhile.
+
+import { again } from '../../messaging/client/again.ts';
 import type { Client } from '../../messaging/client/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -7,7 +9,6 @@ import { UsageError } from '../errors.ts';
 import { typedName } from '../print/output.ts';
 import { discoverSelections, pathsOf, type Selection } from '../resources.ts';
 import type { Session } from '../session.ts';
-import { again } from './again.ts';
 import { dryRunOf, marked } from './dry-run.ts';
 import { type Pairs, pairsOf, splitPairs } from './pairs.ts';
 

@@ -1,5 +1,6 @@
 // `troupe describe`: one object or several in words, with what happened to them.
 import type { Client } from '../../messaging/client/index.ts';
+import { setsOf } from '../../messaging/client/rollout/revisions.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { Kind } from '../../schemas/kinds.ts';
@@ -28,7 +29,6 @@ import { describeDeployment, describeReplicaSet } from '../describe/workload.ts'
 import { serverErrorText, UsageError } from '../errors.ts';
 import { discoverSelections, pathOf } from '../resources.ts';
 import type { Session } from '../session.ts';
-import { setsOf } from '../workloads/revisions.ts';
 
 interface DescribeOptions {
   readonly allNamespaces?: boolean;

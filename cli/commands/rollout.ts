@@ -1,10 +1,15 @@
 // `troupe rollout`: how the newest template of a workload comes to its pods, and the ways to hold it up and to go back.
 import { textOf } from '../../actors/workload/deployment/template.ts';
+import { again } from '../../messaging/client/again.ts';
 import type { Client } from '../../messaging/client/index.ts';
+import { RolloutError } from '../../messaging/client/rollout/error.ts';
+import { progressOf } from '../../messaging/client/rollout/progress.ts';
+import { type Former, formerToGoBackTo, historyOf } from '../../messaging/client/rollout/revisions.ts';
+import { rolledBack } from '../../messaging/client/rollout/undo.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { Deployment } from '../../schemas/workload/deployment.ts';
-import { again } from '../change/again.ts';
+import { RESTARTED } from '../../schemas/workload/notes.ts';
 import type { CommandDefinition } from '../command.ts';
 import { Page } from '../describe/page.ts';
 import { describeTemplate } from '../describe/workload.ts';
@@ -15,9 +20,6 @@ import { parseDuration } from '../print/time.ts';
 import { pathsOf, selectionsOf, withEach } from '../resources.ts';
 import type { Session } from '../session.ts';
 import { numberOf } from '../workloads/made.ts';
-import { progressOf } from '../workloads/progress.ts';
-import { type Former, formerToGoBackTo, historyOf } from '../workloads/revisions.ts';
-import { rolledBack } from '../workloads/undo.ts';
 
 interface RolloutOptions {
   readonly selector?: string;
@@ -36,7 +38,6 @@ interface Asked extends Omit<RolloutOptions, 'output'> {
 
 type Step = (session: Session, client: Client, path: string, options: Asked) => Promise<void>;
 
-const RESTARTED = 'kubectl.kubernetes.io/restartedAt';
 /** Kinds whose templates are rolled out, and what can be said to those that are not Deployments. */
 const ROLLED: readonly string[] = ['deployments', 'daemonsets', 'statefulsets'];
 const OF_SETS: readonly string[] = ['status', 'history', 'undo', 'restart'];
@@ -86,7 +87,9 @@ export const command: CommandDefinition<RolloutOptions> = {
     }
     if (named.length === 0) session.warn(`No resources found in ${session.namespace} namespace.`);
     return withEach(session, named, ({ plural, path }) =>
-      step(session, client, path, { ...options, output, plural }),
+      step(session, client, path, { ...options, output, plural }).catch((error: unknown) => {
+        throw error instanceof RolloutError ? new UsageError(error.message) : error;
+      }),
     );
   },
 };

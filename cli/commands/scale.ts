@@ -1,6 +1,7 @@
 // `troupe scale`: says how many pods a Deployment, ReplicaSet or StatefulSet is to have.
+
+import { again } from '../../messaging/client/again.ts';
 import type { Kind } from '../../schemas/kinds.ts';
-import { again } from '../change/again.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { changeText, outputOf } from '../print/output.ts';

@@ -1,6 +1,7 @@
 // `troupe taint`: sets and removes taints of nodes, which keep pods away or drive them off.
+
+import { again } from '../../messaging/client/again.ts';
 import type { Node } from '../../schemas/node.ts';
-import { again } from '../change/again.ts';
 import { dryRunOf, marked } from '../change/dry-run.ts';
 import { changed, taintsOf, wordOf } from '../change/taints.ts';
 import type { CommandDefinition } from '../command.ts';

@@ -1,5 +1,6 @@
 // Deployments and ReplicaSets in words, laid out as kubectl does.
 
+import { textOf } from '../../actors/workload/deployment/template.ts';
 import { selectorText } from '../../schemas/columns/workloads.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -8,7 +9,6 @@ import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Deployment } from '../../schemas/workload/deployment.ts';
 import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
 import type { ReplicaSet } from '../../schemas/workload/replica-set.ts';
-import { newestOf } from '../workloads/revisions.ts';
 import { describeContainers } from './container.ts';
 import { describeEvents } from './events.ts';
 import type { Page } from './page.ts';
@@ -118,4 +118,10 @@ export function describeTemplate(page: Page, { metadata = {}, spec }: PodTemplat
   if (spec.priorityClassName) page.field(1, 'Priority Class Name', spec.priorityClassName);
   page.map('  Node-Selectors', spec.nodeSelector);
   page.list('  Tolerations', (spec.tolerations ?? []).map(tolerationText).sort());
+}
+
+/** The ReplicaSet of the current template. */
+function newestOf({ spec }: Deployment, sets: readonly ReplicaSet[]): ReplicaSet | undefined {
+  const text = textOf(spec!.template);
+  return sets.find((set) => textOf(set.spec!.template) === text);
 }

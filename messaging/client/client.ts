@@ -16,14 +16,17 @@ import { Discovery } from './discovery.ts';
 import { Door } from './door.ts';
 import { FactStream } from './facts.ts';
 import { ActorRef, type TypedKind } from './handle.ts';
+import type { AnyManifest, Kinds } from './kind-types.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { readList } from './listing.ts';
 import { PodRef } from './pod.ts';
 import { PodStreams } from './pod-streams.ts';
 import { RemoteConnection, RemoteProcess } from './remote.ts';
 import { ask, type Requester } from './request.ts';
+import { type CustomResource, type RefOf, Resource, type ResourceOptions } from './resource.ts';
 import { scaleOf } from './scale.ts';
 import { objectsOf, withNamespace, withoutTail } from './shapes.ts';
+import { unlessAborted } from './signals.ts';
 import { addressOf, collectionOf, kindNamed, targetOf } from './target.ts';
 import type {
   Applied,
@@ -87,8 +90,8 @@ export class Client implements AsyncDisposable {
   }
 
   /** Creates an object and returns it as stored. Errors: `ALREADY_EXISTS`, `INVALID`. */
-  async create(object: KubeObject, options: WriteOptions = {}): Promise<KubeObject> {
-    return (await this.#write('create', object, options)).object;
+  async create(object: AnyManifest, options: WriteOptions = {}): Promise<KubeObject> {
+    return (await this.#write('create', object as KubeObject, options)).object;
   }
 
   /**
@@ -97,7 +100,7 @@ export class Client implements AsyncDisposable {
    * `BAD_REQUEST`, `INVALID`, `CONFLICT`.
    */
   async apply(
-    desired: string | KubeObject | readonly KubeObject[],
+    desired: string | AnyManifest | readonly AnyManifest[],
     options: WriteOptions = {},
   ): Promise<Applied[]> {
     const applied: Applied[] = [];
@@ -106,8 +109,8 @@ export class Client implements AsyncDisposable {
   }
 
   /** Replaces the stored object. If `object` has a resourceVersion, it must match the stored one. */
-  async replace(object: KubeObject, options: WriteOptions = {}): Promise<KubeObject> {
-    return (await this.#write('replace', object, options)).object;
+  async replace(object: AnyManifest, options: WriteOptions = {}): Promise<KubeObject> {
+    return (await this.#write('replace', object as KubeObject, options)).object;
   }
 
   /** Applies a JSON merge patch (RFC 7386); null removes a field. */
@@ -195,7 +198,8 @@ export class Client implements AsyncDisposable {
   }
 
   async *#watch(kind: string, { namespace, ...criteria }: WatchOptions): AsyncIterable<WatchEvent> {
-    yield* watchObjects(this.#requester, collectionOf(await this.kinds.named(kind), namespace), criteria);
+    const found = await unlessAborted(this.kinds.named(kind), criteria.signal);
+    if (found) yield* watchObjects(this.#requester, collectionOf(found, namespace), criteria);
   }
 
   /** Streams a container's log as bytes. `name` is as in {@link Client.get}. */
@@ -288,6 +292,17 @@ export class Client implements AsyncDisposable {
   /** Returns a handle for a pod, `default/web` or `web`. The pod need not exist. */
   pod(name: string): PodRef {
     return new PodRef(this, targetOf(kindNamed('pods'), name));
+  }
+
+  /** A typed handle on a kind: a built-in one by its plural, one from `defineKind`, or a custom resource by name. */
+  resource<K extends keyof Kinds>(kind: K, options?: ResourceOptions): Resource<Kinds[K], RefOf<K>>;
+  resource<T extends KubeObject<any, any>, E>(
+    kind: TypedKind<T, E>,
+    options?: ResourceOptions,
+  ): Resource<T, ActorRef<T, E>>;
+  resource<T extends object = KubeObject>(kind: string, options?: ResourceOptions): CustomResource<T>;
+  resource(kind: string | TypedKind<any, any>, options?: ResourceOptions): unknown {
+    return new Resource(this, kind, options);
   }
 
   /** A typed handle on an object of a kind from `defineKind`. It need not exist. */

@@ -27,4 +27,7 @@ export const CLIENT_LIMITS = {
   listAttempts: 5,
   /** `until` when nothing else is said. */
   untilMs: 60_000,
+  /** A wait that timed out reads Events for at most this long, and shows this many. */
+  eventsMs: 1_000,
+  eventsShown: 10,
 } as const;

@@ -1,13 +1,16 @@
-// A handle on one object: read it, delete it, or wait for a condition by a watch.
+// A handle on one object: read, patch or delete it, or wait for a condition by a watch.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { groupOf, type Kind } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ActorId } from '../identity.ts';
+import { checkedOptions } from '../verb-options.ts';
 import type { Client } from './client.ts';
+import type { Patch } from './kind-types.ts';
 import { CLIENT_LIMITS } from './limits.ts';
-import type { DeleteOptions, UntilOptions } from './types.ts';
+import { recentEvents } from './recent-events.ts';
+import { type KindName, wordOf } from './target.ts';
+import type { DeleteOptions, PatchOptions, UntilOptions, WatchEvent, WatchOptions } from './types.ts';
 
-export type ObjectSource = Pick<Client, 'get' | 'delete' | 'watch' | 'clock'>;
+export type ObjectSource = Pick<Client, 'get' | 'patch' | 'delete' | 'watch' | 'clock'>;
 
 /** An object by its name. It need not exist. */
 export class ObjectRef<T extends KubeObject<any, any>> {
@@ -17,9 +20,9 @@ export class ObjectRef<T extends KubeObject<any, any>> {
   readonly #singular: string;
 
   /** @internal */
-  constructor(client: ObjectSource, kind: Kind, id: ActorId) {
+  constructor(client: ObjectSource, kind: KindName, id: ActorId) {
     this.#client = client;
-    this.#word = kind.resource ? `${kind.resource}.${groupOf(kind)}` : kind.plural;
+    this.#word = wordOf(kind);
     this.#singular = kind.singular;
     this.id = id;
   }
@@ -29,9 +32,24 @@ export class ObjectRef<T extends KubeObject<any, any>> {
     return (await this.#client.get(this.#word, this.path)) as T;
   }
 
+  /** Applies a JSON merge patch. Unknown fields are refused by default. Errors: `NOT_FOUND`, `INVALID`, `CONFLICT`. */
+  async patch(patch: Patch<T>, options: PatchOptions = {}): Promise<T> {
+    return (await this.#client.patch(this.#word, this.path, patch, {
+      fieldValidation: 'Strict',
+      ...options,
+    })) as T;
+  }
+
+  /** The object if it exists, then each change to it, without bookmarks. */
+  watch(options: Pick<WatchOptions, 'resourceVersion' | 'signal'> = {}): AsyncIterable<WatchEvent<T>> {
+    checkedOptions('watch', options, ['resourceVersion', 'signal']);
+    return withoutBookmarks<T>(this.#watch(options));
+  }
+
   /**
    * Resolves with the object as soon as `predicate` is true. Survives lost hosts and server restarts. Errors:
-   * `TIMEOUT`, with the phase, the expected condition and the last observed state.
+   * `TIMEOUT`, with the expected condition, the last observed state and recent Events; also when `signal` aborts,
+   * with its reason as the `cause`.
    */
   async until(predicate: (object: T) => boolean, options: UntilOptions = {}): Promise<T> {
     const expected = options.expected ?? sourceOf(predicate);
@@ -58,13 +76,18 @@ export class ObjectRef<T extends KubeObject<any, any>> {
     return `${this.id.namespace}/${this.id.name}`;
   }
 
+  #watch(options: WatchOptions): AsyncIterable<WatchEvent> {
+    const { namespace, name } = this.id;
+    return this.#client.watch(this.#word, { ...options, namespace, fieldSelector: `metadata.name=${name}` });
+  }
+
   async #wait(
     isTrue: (object: T | undefined) => boolean,
     expected: string,
     options: UntilOptions,
   ): Promise<T | undefined> {
     const { withinMs = CLIENT_LIMITS.untilMs, signal } = options;
-    const { namespace, name } = this.id;
+    const { name } = this.id;
     const ended = new AbortController();
     const end = () => ended.abort();
     if (signal?.aborted) end();
@@ -73,8 +96,7 @@ export class ObjectRef<T extends KubeObject<any, any>> {
     let object: T | undefined;
     let synced = false;
     try {
-      const criteria = { namespace, fieldSelector: `metadata.name=${name}`, signal: ended.signal };
-      for await (const { type, object: changed } of this.#client.watch(this.#word, criteria)) {
+      for await (const { type, object: changed } of this.#watch({ signal: ended.signal })) {
         if (type === 'BOOKMARK') synced = true;
         else if (changed.metadata.name !== name) continue;
         else object = type === 'DELETED' ? undefined : (changed as T);
@@ -89,21 +111,42 @@ export class ObjectRef<T extends KubeObject<any, any>> {
       timer.cancel();
       signal?.removeEventListener('abort', end);
     }
-    const why = signal?.aborted ? 'the wait was aborted' : `timed out after ${withinMs} ms`;
-    throw new TroupeError('TIMEOUT', `${why}: ${this.#waited(object, synced, expected)}`);
+    const limit = ended.signal.aborted ? `timed out after ${withinMs} ms` : 'the client was closed';
+    const why = signal?.aborted ? 'the wait was aborted' : limit;
+    const isTimeout = signal?.aborted ? signal.reason?.name === 'TimeoutError' : ended.signal.aborted;
+    const events = object && isTimeout ? await recentEvents(this.#client, object) : '';
+    throw new TroupeError('TIMEOUT', `${why}: ${this.#waited(object, synced, expected)}${events}`, {
+      cause: signal?.reason,
+    });
   }
 
   /** The state of the object in one line, for the error of a timeout. */
   protected summary(object: T): string {
-    return JSON.stringify(object.status ?? {}).slice(0, 500);
+    const { conditions, ...fields } = object.status ?? {};
+    const { deletionTimestamp, finalizers = [] } = object.metadata;
+    const states = (Array.isArray(conditions) ? conditions : []).map(
+      (one) => `${one?.type}=${one?.status}${one?.reason ? ` (${one.reason})` : ''}`,
+    );
+    const deletion = deletionTimestamp ? [`terminating with finalizers [${finalizers.join(', ')}]`] : [];
+    return [...deletion, `status ${JSON.stringify(fields).slice(0, 500)}`, ...states]
+      .join(', ')
+      .slice(0, 1_000);
   }
 
   #waited(object: T | undefined, synced: boolean, expected: string): string {
     const absent = synced ? `there is no such ${this.#singular}` : 'no response from the cluster';
     const actual = object ? this.summary(object) : absent;
-    const phase = object?.status?.phase ?? 'none';
-    return `${this.#singular} ${this.path}: phase ${phase}; expected ${expected}; actual: ${actual}`;
+    const phase = object ? object.status?.phase : 'none';
+    const name = (object?.metadata ?? this.id).namespace ? this.path : this.id.name;
+    return `${this.#singular} ${name}: ${phase ? `phase ${phase}; ` : ''}expected ${expected}; actual: ${actual}`;
   }
+}
+
+/** A bookmark carries no object of the kind, so typed watches omit it. */
+export async function* withoutBookmarks<T extends KubeObject<any, any>>(
+  events: AsyncIterable<WatchEvent>,
+): AsyncIterable<WatchEvent<T>> {
+  for await (const event of events) if (event.type !== 'BOOKMARK') yield event as WatchEvent<T>;
 }
 
 function sourceOf(predicate: (object: never) => boolean): string {

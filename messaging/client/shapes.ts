@@ -15,7 +15,7 @@ export function containerNamesOf(pod: KubeObject): {
   return { all, default: marked && all.includes(marked) ? marked : own[0] };
 }
 
-export function objectsOf(desired: string | KubeObject | readonly KubeObject[]): readonly KubeObject[] {
+export function objectsOf(desired: string | object): readonly KubeObject[] {
   if (typeof desired !== 'string') return Array.isArray(desired) ? desired : [desired as KubeObject];
   return orThrow(parseManifests(desired, 'manifest')).map(({ value }) => value as KubeObject);
 }

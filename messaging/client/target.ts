@@ -1,11 +1,20 @@
 // From the words a user has for an object (`pod`, `default/web`) to its identity.
 
 import { TroupeError } from '../../schemas/errors.ts';
+import { groupOf } from '../../schemas/kind.ts';
 import { BUILT_IN, type Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ActorId } from '../identity.ts';
 
 export const DEFAULT_NAMESPACE = 'default';
+
+/** What a handle needs to know about a kind. */
+export type KindName = Pick<Kind, 'apiVersion' | 'plural' | 'resource' | 'singular' | 'namespaced'>;
+
+/** The unambiguous name of a kind: `pods`, `orders.example.dev`. */
+export function wordOf(kind: KindName): string {
+  return kind.resource ? `${kind.resource}.${groupOf(kind)}` : kind.plural;
+}
 
 /** The kind meant by `po`, `pod`, `pods` or `Pod`. Errors: `UNSUPPORTED`. */
 export function kindNamed(word: string, kinds = BUILT_IN): Kind {
@@ -15,7 +24,7 @@ export function kindNamed(word: string, kinds = BUILT_IN): Kind {
 }
 
 /** The identity of `default/web` or `web`; kinds without namespaces take the name alone. */
-export function targetOf(kind: Kind, name: string): ActorId {
+export function targetOf(kind: KindName, name: string): ActorId {
   const slash = name.indexOf('/');
   const namespace = slash < 0 ? DEFAULT_NAMESPACE : name.slice(0, slash);
   const own = name.slice(slash + 1);

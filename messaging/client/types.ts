@@ -35,6 +35,8 @@ export interface WriteOptions {
 }
 
 export interface PatchOptions {
+  /** Default `Warn`; `Strict` on a handle. */
+  readonly fieldValidation?: FieldValidation;
   readonly dryRun?: boolean;
   /** Fail with CONFLICT if the object has changed since this revision. */
   readonly resourceVersion?: string;

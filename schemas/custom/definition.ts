@@ -71,7 +71,10 @@ const status = struct(
 );
 
 export type CustomVersion = t.TypeOf<typeof version>;
-export type CustomResourceDefinition = KubeObject<t.TypeOf<typeof spec>, t.TypeOf<typeof status>>;
+type DefinitionStatus = Omit<t.TypeOf<typeof status>, 'conditions'> & {
+  conditions?: { type: string; status: string; reason?: string; message?: string }[];
+};
+export type CustomResourceDefinition = KubeObject<t.TypeOf<typeof spec>, DefinitionStatus>;
 
 export const definitionKind: Kind = {
   kind: 'CustomResourceDefinition',

@@ -1,5 +1,5 @@
 // Labels and annotations by which workloads, what they make and tools of Kubernetes know each other.
-import type { ObjectMeta } from '../object.ts';
+import { type KubeObject, LAST_APPLIED, type ObjectMeta } from '../object.ts';
 
 /** On a ReplicaSet and its pods: which template they are of. */
 export const HASH_LABEL = 'pod-template-hash';
@@ -31,4 +31,14 @@ export const SCHEDULED = 'batch.kubernetes.io/cronjob-scheduled-timestamp';
 export function withoutTracking({ finalizers = [] }: Pick<ObjectMeta, 'finalizers'>): string[] | null {
   const others = finalizers.filter((one) => one !== JOB_TRACKING);
   return others.length > 0 ? others : null;
+}
+
+/** On a pod template: the time of the last `rollout restart`. */
+export const RESTARTED = 'kubectl.kubernetes.io/restartedAt';
+
+const OWN: ReadonlySet<string> = new Set([LAST_APPLIED, REVISION, REVISION_HISTORY, DESIRED, ALLOWED]);
+
+/** The user's annotations on a workload, which are copied to its newest revision. */
+export function notesOf({ metadata }: KubeObject): Record<string, string> {
+  return Object.fromEntries(Object.entries(metadata.annotations ?? {}).filter(([key]) => !OWN.has(key)));
 }

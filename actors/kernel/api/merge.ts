@@ -1,12 +1,11 @@
 // The three-way merge of `apply`, which also removes what the last applied document had and the new one has not.
 
-import type { KubeObject } from '../../../schemas/object.ts';
+import { type KubeObject, LAST_APPLIED } from '../../../schemas/object.ts';
 import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
 import { isPlainObject } from '../../../schemas/shape.ts';
 import { isTooDeep } from '../../../schemas/validate.ts';
 
-/** Where `apply` keeps the last document, under kubectl's own name, so that both can take turns. */
-export const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
+export { LAST_APPLIED };
 
 /** Kubernetes' limit on annotations. A larger document is noted without values: only keys decide what is removed. */
 const MAX_NOTED_BYTES = 256 * 1024;

@@ -6,13 +6,13 @@ import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
-import { REVISION } from '../../../schemas/workload/notes.ts';
+import { notesOf, REVISION } from '../../../schemas/workload/notes.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
 import { isNamespaceEnding } from '../namespace.ts';
 import type { DeploymentContext, Order } from './plan.ts';
-import { notesOf, setFor, sizeNotes, textOf } from './template.ts';
+import { setFor, sizeNotes, textOf } from './template.ts';
 
 /** Asked again later, or shown otherwise by the next view. */
 const PASSING = ['TIMEOUT', 'UNAVAILABLE', 'UNSURE', 'STALE_FENCE', 'NOT_FOUND', 'CONFLICT'] as const;

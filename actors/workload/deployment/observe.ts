@@ -1,5 +1,5 @@
 // Summarises the ReplicaSets of a Deployment for its machine.
-import { ALLOWED, DESIRED, REVISION } from '../../../schemas/workload/notes.ts';
+import { ALLOWED, DESIRED, notesOf, REVISION } from '../../../schemas/workload/notes.ts';
 import { type ReplicaSet, replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
@@ -10,7 +10,7 @@ import { type Adoptable, Adoption } from '../adoption.ts';
 import type { SetContext } from '../set/plan.ts';
 import type { DeploymentSeen, SetSeen } from './events.ts';
 import type { DeploymentContext } from './plan.ts';
-import { notesOf, textOf } from './template.ts';
+import { textOf } from './template.ts';
 
 interface KnownSet extends Adoptable {
   readonly seen: Omit<SetSeen, 'isNew' | 'isSynced' | 'order'>;

@@ -4,12 +4,10 @@ import { hashOf } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
-import { ALLOWED, DESIRED, HASH_LABEL, REVISION, REVISION_HISTORY } from '../../../schemas/workload/notes.ts';
+import { ALLOWED, DESIRED, HASH_LABEL, notesOf, REVISION } from '../../../schemas/workload/notes.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
-import { LAST_APPLIED } from '../../kernel/api/merge.ts';
 import { boundsOf } from './sizes.ts';
 
-const OWN: ReadonlySet<string> = new Set([LAST_APPLIED, REVISION, REVISION_HISTORY, DESIRED, ALLOWED]);
 /** Kubernetes' letters of generated names. */
 const LETTERS = 'bcdfghjklmnpqrstvwxz2456789';
 
@@ -31,11 +29,6 @@ function stableText(value: unknown): string {
 export function hashFor(template: PodTemplate, more = ''): string {
   const hash = hashOf(`${textOf(template)}${more}`);
   return [...String(hash)].map((digit) => LETTERS[digit.charCodeAt(0) % LETTERS.length]).join('');
-}
-
-/** What users noted down on a Deployment stands on the ReplicaSet of its newest template, too. */
-export function notesOf({ metadata }: KubeObject): Record<string, string> {
-  return Object.fromEntries(Object.entries(metadata.annotations ?? {}).filter(([key]) => !OWN.has(key)));
 }
 
 /** What a set carries of the Deployment's numbers. */

@@ -7,6 +7,7 @@ import {
   controllerRevisionKind,
 } from '../../../schemas/workload/controller-revision.ts';
 import type { DaemonSet } from '../../../schemas/workload/daemon-set.ts';
+import { notesOf } from '../../../schemas/workload/notes.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import {
@@ -17,7 +18,6 @@ import {
 } from '../../kernel/dispatch/writes.ts';
 import type { ActorContext } from '../../kernel/registry/definition.ts';
 import { passiveActor } from '../../kernel/registry/passive.ts';
-import { notesOf } from '../deployment/template.ts';
 import { hashLabel, templateHash } from './hash.ts';
 
 export const ControllerRevisions = passiveActor(controllerRevisionKind);

@@ -4,8 +4,8 @@
 import { parse, parseAllDocuments } from 'yaml';
 import { Page } from '../../../cli/describe/page.ts';
 import { describeDeployment, describeReplicaSet } from '../../../cli/describe/workload.ts';
-import { progressOf } from '../../../cli/workloads/progress.ts';
 import { Client } from '../../../messaging/client/client.ts';
+import { progressOf } from '../../../messaging/client/rollout/progress.ts';
 import { columnsOf } from '../../../schemas/columns/columns.ts';
 import { findKind } from '../../../schemas/kinds.ts';
 import { REVISION } from '../../../schemas/workload/notes.ts';

@@ -1,9 +1,8 @@
 // A workload with a template that it had before; a Deployment has the annotations of that time, too. Pure.
-import { notesOf } from '../../actors/workload/deployment/template.ts';
-import type { KubeObject } from '../../schemas/object.ts';
-import type { Deployment } from '../../schemas/workload/deployment.ts';
-import { HASH_LABEL } from '../../schemas/workload/notes.ts';
-import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { Deployment } from '../../../schemas/workload/deployment.ts';
+import { HASH_LABEL, notesOf } from '../../../schemas/workload/notes.ts';
+import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import type { Former } from './revisions.ts';
 
 export function rolledBack(workload: KubeObject, { template, object }: Former): KubeObject {

@@ -1,9 +1,9 @@
 // How far a rollout is, in kubectl's words. Pure.
-import type { KubeObject } from '../../schemas/object.ts';
-import type { DaemonSet } from '../../schemas/workload/daemon-set.ts';
-import type { Deployment } from '../../schemas/workload/deployment.ts';
-import type { StatefulSet } from '../../schemas/workload/stateful-set.ts';
-import { UsageError } from '../errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { DaemonSet } from '../../../schemas/workload/daemon-set.ts';
+import type { Deployment } from '../../../schemas/workload/deployment.ts';
+import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
+import { RolloutError } from './error.ts';
 import { revisionOf } from './revisions.ts';
 
 export interface Progress {
@@ -11,7 +11,7 @@ export interface Progress {
   readonly isDone: boolean;
 }
 
-/** `revision`: the one that is waited for; 0: whichever is newest. Errors: a UsageError when it has failed. */
+/** `revision`: the one that is waited for; 0: whichever is newest. Errors: a RolloutError when it has failed. */
 export function progressOf(object: KubeObject, revision: number): Progress {
   if (object.kind === 'DaemonSet') return daemonProgress(object as DaemonSet);
   if (object.kind === 'StatefulSet') return statefulProgress(object as StatefulSet);
@@ -22,7 +22,7 @@ function deploymentProgress({ metadata, spec, status = {} }: Deployment, revisio
   const running = revisionOf({ metadata });
   if (revision > 0 && revision !== running) {
     const words = `desired revision (${revision}) is different from the running revision (${running})`;
-    throw new UsageError(words);
+    throw new RolloutError(words);
   }
   const waits = (why: string) => ({
     text: `Waiting for deployment "${metadata.name}" rollout to finish: ${why}...`,
@@ -32,7 +32,7 @@ function deploymentProgress({ metadata, spec, status = {} }: Deployment, revisio
     return { text: 'Waiting for deployment spec update to be observed...', isDone: false };
   }
   if (status.conditions?.some(({ reason }) => reason === 'ProgressDeadlineExceeded')) {
-    throw new UsageError(`deployment "${metadata.name}" exceeded its progress deadline`);
+    throw new RolloutError(`deployment "${metadata.name}" exceeded its progress deadline`);
   }
   const { replicas = 0, updatedReplicas: updated = 0, availableReplicas: available = 0 } = status;
   const wanted = spec?.replicas ?? 1;
@@ -45,7 +45,7 @@ function deploymentProgress({ metadata, spec, status = {} }: Deployment, revisio
 const ONLY_ROLLING = 'rollout status is only available for RollingUpdate strategy type';
 
 function daemonProgress({ metadata, spec, status }: DaemonSet): Progress {
-  if (spec!.updateStrategy?.type === 'OnDelete') throw new UsageError(ONLY_ROLLING);
+  if (spec!.updateStrategy?.type === 'OnDelete') throw new RolloutError(ONLY_ROLLING);
   const { observedGeneration = 0, desiredNumberScheduled: desired = 0 } = status ?? {};
   const { updatedNumberScheduled: updated = 0, numberAvailable: available = 0 } = status ?? {};
   if ((metadata.generation ?? 1) > observedGeneration) {
@@ -62,7 +62,7 @@ function daemonProgress({ metadata, spec, status }: DaemonSet): Progress {
 
 function statefulProgress({ metadata, spec, status }: StatefulSet): Progress {
   const { replicas = 1, updateStrategy: { type, rollingUpdate } = {} } = spec!;
-  if (type === 'OnDelete') throw new UsageError(ONLY_ROLLING);
+  if (type === 'OnDelete') throw new RolloutError(ONLY_ROLLING);
   const { observedGeneration = 0, readyReplicas: ready = 0, updatedReplicas: updated = 0 } = status ?? {};
   const waits = (text: string) => ({ text: `Waiting for ${text}...`, isDone: false });
   if ((metadata.generation ?? 1) > observedGeneration) return waits('statefulset spec update to be observed');

@@ -1,15 +1,15 @@
 // The history of a workload: which template had which number. That of a Deployment are its ReplicaSets, that of others
 // their ControllerRevisions. Reads, and decides nothing.
-import { textOf } from '../../actors/workload/deployment/template.ts';
-import type { Client } from '../../messaging/client/index.ts';
-import type { KubeObject } from '../../schemas/object.ts';
-import { controllerOf } from '../../schemas/owner.ts';
-import type { ControllerRevision } from '../../schemas/workload/controller-revision.ts';
-import type { Deployment } from '../../schemas/workload/deployment.ts';
-import { REVISION } from '../../schemas/workload/notes.ts';
-import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
-import type { ReplicaSet } from '../../schemas/workload/replica-set.ts';
-import { UsageError } from '../errors.ts';
+
+import type { KubeObject } from '../../../schemas/object.ts';
+import { controllerOf } from '../../../schemas/owner.ts';
+import type { ControllerRevision } from '../../../schemas/workload/controller-revision.ts';
+import type { Deployment } from '../../../schemas/workload/deployment.ts';
+import { REVISION } from '../../../schemas/workload/notes.ts';
+import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
+import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
+import type { Client } from '../client.ts';
+import { RolloutError } from './error.ts';
 
 /** A template that a workload has had, or has. */
 export interface Former {
@@ -48,13 +48,7 @@ export function revisionOf({ metadata }: Pick<ReplicaSet, 'metadata'>): number {
   return Number.parseInt(metadata.annotations?.[REVISION] ?? '', 10) || 0;
 }
 
-/** The one of the Deployment's template as it is now. */
-export function newestOf({ spec }: Deployment, sets: readonly ReplicaSet[]): ReplicaSet | undefined {
-  const text = textOf(spec!.template);
-  return sets.find((set) => textOf(set.spec!.template) === text);
-}
-
-/** The one of that number; 0: the one before the newest. Errors: a UsageError in kubectl's words. */
+/** The one of that number; 0: the one before the newest. Errors: a RolloutError in kubectl's words. */
 export function formerToGoBackTo(
   { kind, metadata }: KubeObject,
   formers: readonly Former[],
@@ -62,7 +56,7 @@ export function formerToGoBackTo(
 ): Former {
   const found = revision === 0 ? formers.at(-2) : formers.find(({ number }) => number === revision);
   if (found) return found;
-  throw new UsageError(
+  throw new RolloutError(
     revision === 0
       ? `no rollout history found for ${kind.toLowerCase()} "${metadata.name}"`
       : `unable to find specified revision ${revision} in history`,
