@@ -1,5 +1,6 @@
 // `npm run bench [-- NAME…]`: runs the named benches, or all, and prints one tab-separated line a figure.
 import { claimsBound, claimsFound } from './claims.ts';
+import { coldStart } from './cold-start.ts';
 import { configChange } from './config-change.ts';
 import { dnsQueries } from './dns.ts';
 import { endpointChange } from './endpoint-change.ts';
@@ -21,6 +22,7 @@ import { volumesRunning } from './volumes.ts';
 
 const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'embedded-ready': embeddedReady,
+  'cold-start': coldStart,
   'create-acked': createAcked,
   'pod-running': podRunningLatency,
   'pods-running-rate': podsRunningRate,

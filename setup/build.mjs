@@ -3,7 +3,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { bundleCommand } from './bundle.mjs';
+import { bundle } from './bundle.mjs';
 import { completeDist } from './dist.mjs';
 import { say, step } from './progress.mjs';
 import { run } from './run.mjs';
@@ -23,7 +23,9 @@ export const TOOLS = {
 export async function ensureBuilt(root) {
   const stampFile = join(root, 'dist', '.built');
   const digest = sourcesDigest(root);
-  const complete = existsSync(join(root, 'dist/index.js')) && existsSync(join(root, 'dist/bin/main.js'));
+  const complete = ['index.js', 'bin/main.js', 'lib/index.js', 'types'].every((path) =>
+    existsSync(join(root, 'dist', path)),
+  );
   if (complete && existsSync(stampFile) && readFileSync(stampFile, 'utf8') === digest) return true;
   // The compiler's own record would keep it from writing files that were removed by hand.
   if (!complete) rmSync(join(root, 'dist/.tsbuildinfo'), { force: true });
@@ -38,7 +40,7 @@ export async function ensureBuilt(root) {
     return false;
   }
   completeDist(root);
-  await bundleCommand(root);
+  await bundle(root);
   writeFileSync(stampFile, digest);
   done();
   return true;

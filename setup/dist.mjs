@@ -5,8 +5,8 @@ import { dirname, join } from 'node:path';
 import { filesUnder, sourceRoots } from './tree.mjs';
 
 const COMPILED = /\.(js|js\.map|d\.ts)$/;
-/** bundle.mjs makes it anew by itself. */
-const BUNDLE = 'bin/';
+/** Written by bundle.mjs. */
+const BUNDLED = /^(bin\/|lib\/|types\/package\.json$)/;
 
 /** Completes `dist` after a compilation. */
 export function completeDist(root) {
@@ -14,10 +14,14 @@ export function completeDist(root) {
   const assets = [...sources.filter((path) => !path.endsWith('.ts')), 'setup/debian.json'];
   const wanted = new Set(sources);
   for (const path of filesUnder(root, 'dist').map((file) => file.slice('dist/'.length))) {
-    if (path.startsWith(BUNDLE)) continue;
+    if (BUNDLED.test(path)) continue;
     const name = path.slice(path.lastIndexOf('/') + 1);
     const isAsset = assets.includes(path);
-    if (!isAsset && !name.startsWith('.') && !wanted.has(path.replace(COMPILED, '.ts'))) {
+    if (
+      !isAsset &&
+      !name.startsWith('.') &&
+      !wanted.has(path.replace(/^types\//, '').replace(COMPILED, '.ts'))
+    ) {
       rmSync(join(root, 'dist', path));
     }
   }

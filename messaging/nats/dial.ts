@@ -11,30 +11,34 @@ import { NodeTransport, nodeResolveHost } from '@nats-io/transport-node/lib/node
 
 /** As the client's own `connect`, which knows what `options` mean. */
 export function connect(options: ConnectionOptions): Promise<NatsConnection> {
-  setTransportFactory({ factory: () => new EndingTransport(), dnsResolveFn: nodeResolveHost });
+  setTransportFactory({ factory: newTransport, dnsResolveFn: nodeResolveHost });
   return NatsConnectionImpl.connect(options);
 }
 
-class EndingTransport extends NodeTransport {
-  override dial({ hostname, port }: { hostname: string; port: number }): Promise<Socket> {
-    const socket = createConnection(port, hostname).setNoDelay(true);
-    // Known from the beginning, so that it can be given up.
-    this.socket = socket;
-    return new Promise((resolve, reject) => {
-      socket.once('connect', () => {
-        socket.removeAllListeners();
-        resolve(socket);
+/** The class is declared here so that importing the library does not load the NATS client. */
+function newTransport(): NodeTransport {
+  class EndingTransport extends NodeTransport {
+    override dial({ hostname, port }: { hostname: string; port: number }): Promise<Socket> {
+      const socket = createConnection(port, hostname).setNoDelay(true);
+      // Known from the beginning, so that it can be given up.
+      this.socket = socket;
+      return new Promise((resolve, reject) => {
+        socket.once('connect', () => {
+          socket.removeAllListeners();
+          resolve(socket);
+        });
+        socket.once('error', reject);
+        socket.once('close', () => reject(new Error('the connection attempt was aborted')));
       });
-      socket.once('error', reject);
-      socket.once('close', () => reject(new Error('the connection attempt was aborted')));
-    });
-  }
-
-  override close(error?: Error): Promise<void> {
-    if (!this.connected) {
-      this.done = true;
-      this.socket?.destroy();
     }
-    return super.close(error);
+
+    override close(error?: Error): Promise<void> {
+      if (!this.connected) {
+        this.done = true;
+        this.socket?.destroy();
+      }
+      return super.close(error);
+    }
   }
+  return new EndingTransport();
 }

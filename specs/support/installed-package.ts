@@ -21,6 +21,8 @@ export type PackageSource = 'checkout' | 'clone' | 'git';
 export interface InstalledPackage extends AsyncDisposable {
   /** The project: an ES module package that depends on `troupe`. */
   readonly directory: string;
+  /** The tarball or git URL that was installed. */
+  readonly source: string;
   /** The installed `troupe` command. */
   readonly bin: string;
   /** Runs a program in the project and resolves to its standard output. Rejects with all output if it fails. */
@@ -35,9 +37,11 @@ export async function installPackage(source: PackageSource = 'checkout'): Promis
     const directory = join(work, 'project');
     await mkdir(directory);
     await writeFile(join(directory, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
-    await run(directory, 'npm', 'install', ...NPM_FLAGS, await packageSpec(source, work));
+    const spec = await packageSpec(source, work);
+    await run(directory, 'npm', 'install', ...NPM_FLAGS, spec);
     return {
       directory,
+      source: spec,
       bin: join(directory, 'node_modules/.bin/troupe'),
       run: (program, ...args) => run(directory, program, ...args),
       remove,

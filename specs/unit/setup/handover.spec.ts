@@ -29,7 +29,8 @@ beforeEach(async () => {
     'index.ts': '',
     'cli/main.ts': '',
     'dist/index.js': '',
-    [ESBUILD]: `exports.build = async ({ outdir }) => {
+    [ESBUILD]: `exports.build = async ({ outdir, outfile }) => {
+      if (outfile) return require('fs').writeFileSync(outfile, '');
       require('fs').mkdirSync(outdir);
       require('fs').writeFileSync(outdir + '/main.js', ${JSON.stringify(`${SHOW} process.exit(5);`)});
     };

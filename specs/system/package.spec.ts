@@ -1,0 +1,131 @@
+// The installed package works in the common test runners without configuration, and passes the packaging linters.
+import { writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
+
+const MODULES = resolve(import.meta.dirname, '../../node_modules');
+/** Installed into the test project, since nothing else needs them. Vite 7 requires Node.js 20.19. */
+const TOOLS = ['vitest@3.2.4', 'vite@6.4.6', 'publint@0.3.25', '@arethetypeswrong/cli@0.18.5'];
+
+const MANIFESTS = `
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: { name: widgets.example.dev }
+spec:
+  group: example.dev
+  scope: Namespaced
+  names: { plural: widgets, kind: Widget }
+  versions:
+    - name: v1
+      served: true
+      storage: true
+      additionalPrinterColumns: [{ name: Size, type: integer, jsonPath: .spec.size }]
+      schema:
+        openAPIV3Schema:
+          type: object
+          properties:
+            spec:
+              type: object
+              properties: { size: { type: integer } }
+              x-kubernetes-validations: [{ rule: self.size < 10, message: too large }]
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata: { name: yearly }
+spec:
+  schedule: 0 0 1 1 *
+  jobTemplate: { spec: { template: { spec: { restartPolicy: Never, containers: [{ name: main, image: job }] } } } }
+`;
+
+const RUN_POD = `
+  const pods = cluster.resource('pods');
+  await pods.create({ metadata: { name: 'web' }, spec: { containers: [{ name: 'main', image: 'web' }] } });
+  await pods.ref('web').until((pod) => pod.status?.phase === 'Running');`;
+
+/** Uses the dependencies that load on demand. */
+const TESTS = `
+for (const nats of ['memory', 'embedded']) test(nats, async () => {
+  const cluster = await startCluster(nats === 'memory' ? {} : { nats, directory: process.cwd() + '/' + process.pid });
+  try {
+    await cluster.apply(${JSON.stringify(MANIFESTS)});
+    ${RUN_POD}
+    await assert.rejects(
+      cluster.resource('widgets').create({ metadata: { name: 'a' }, spec: { size: 10 } }),
+      (error) => error instanceof TroupeError && error.message.includes('too large'),
+    );
+  } finally {
+    await cluster.close();
+  }
+}, 60_000);`;
+
+const IMPORTS = "import assert from 'node:assert'; import { startCluster, TroupeError } from 'troupe';";
+
+let installed: InstalledPackage;
+beforeAll(async () => {
+  installed = await installPackage();
+  await installed.run('npm', 'install', '--prefer-offline', '--no-audit', '--ignore-scripts', ...TOOLS);
+}, INSTALL_TIMEOUT_MS);
+afterAll(() => installed?.remove());
+jest.setTimeout(180_000);
+
+const write = (name: string, text: string): Promise<void> => writeFile(join(installed.directory, name), text);
+const node = (...args: string[]): Promise<string> => installed.run(process.execPath, ...args);
+
+test('default Jest', async () => {
+  const requires =
+    "const assert = require('node:assert'); const { startCluster, TroupeError } = require('troupe');";
+  await write('jest.test.cjs', requires + TESTS);
+  const report = await node(join(MODULES, 'jest/bin/jest.js'), '--json', 'jest.test.cjs');
+  expect(JSON.parse(report).numPassedTests).toBe(2);
+});
+
+test('vitest', async () => {
+  await write('vitest.test.ts', `import { test } from 'vitest'; ${IMPORTS}${TESTS}`);
+  const report = await node('node_modules/.bin/vitest', 'run', '--reporter=json', 'vitest.test.ts');
+  expect(JSON.parse(report).numPassedTests).toBe(2);
+});
+
+test('node:test', async () => {
+  await write('node.test.js', `import { test } from 'node:test'; ${IMPORTS}${TESTS}`);
+  expect(await node('--test', '--test-reporter=tap', 'node.test.js')).toContain('# pass 2');
+});
+
+test('import and require share their exports, and a first pod loads only the core dependencies', async () => {
+  await write(
+    'loaded.js',
+    `${IMPORTS}
+    const require = (await import('node:module')).createRequire(import.meta.url);
+    assert.deepStrictEqual({ ...(await import('troupe')) }, { ...require('troupe') });
+    const cluster = await startCluster();
+    ${RUN_POD}
+    await cluster.close();
+    console.log(Object.keys(require.cache).join(' '));`,
+  );
+  const packages = new Set((await node('loaded.js')).match(/(?<=node_modules\/)[^/]+/g));
+  expect([...packages].sort()).toEqual(['fp-ts', 'io-ts', 'ipaddr.js', 'troupe', 'xstate']);
+});
+
+test('the declarations compile in ES modules and in CommonJS', async () => {
+  const files = ['types.mts', 'types.cts'];
+  const program = `${IMPORTS} void startCluster().then(async (cluster) => { ${RUN_POD}
+    // @ts-expect-error
+    await pods.create({ spec: { contaners: 3 } });
+  });`;
+  for (const file of files) await write(file, program);
+  const options = '--noEmit --strict --module node16 --lib esnext --types node --typeRoots'.split(' ');
+  expect(await node(join(MODULES, 'typescript/bin/tsc'), ...options, join(MODULES, '@types'), ...files)).toBe(
+    '',
+  );
+});
+
+test('publint', async () => {
+  expect(await node('node_modules/.bin/publint', '--strict', '--level=warning', installed.source)).toContain(
+    'All good',
+  );
+});
+
+test('arethetypeswrong', async () => {
+  expect(await node('node_modules/.bin/attw', '--no-definitely-typed', installed.source)).toContain(
+    'No problems found',
+  );
+});
