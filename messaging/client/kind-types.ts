@@ -58,7 +58,7 @@ export interface Kinds {
 type Declared<T> = { [K in keyof T as string extends K ? never : K]: T[K] };
 
 /** Fields that `@kubernetes/client-node` types as Date. */
-type TimeField = `${string}Time` | `${string}Timestamp` | 'timeAdded' | 'startedAt' | 'finishedAt';
+type TimeField = `${string}Time` | `${string}Timestamp` | 'time' | 'timeAdded' | 'startedAt' | 'finishedAt';
 
 type Loose<T, Removal> = unknown extends T
   ? unknown

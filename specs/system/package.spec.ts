@@ -2,6 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
+import { kubectl } from '../support/kubectl.ts';
 
 const MODULES = resolve(import.meta.dirname, '../../node_modules');
 /** Installed into the test project, since nothing else needs them. Vite 7 requires Node.js 20.19. */
@@ -44,8 +45,9 @@ const RUN_POD = `
 
 /** Uses the dependencies that load on demand. */
 const TESTS = `
-for (const nats of ['memory', 'embedded']) test(nats, async () => {
-  const cluster = await startCluster(nats === 'memory' ? {} : { nats, directory: process.cwd() + '/' + process.pid });
+const served = { api: true, nats: 'embedded', directory: process.cwd() + '/' + process.pid };
+for (const options of [{ time: 'virtual' }, served]) test(JSON.stringify(options), async () => {
+  const cluster = await startCluster(options);
   try {
     await cluster.apply(${JSON.stringify(MANIFESTS)});
     ${RUN_POD}
@@ -53,12 +55,20 @@ for (const nats of ['memory', 'embedded']) test(nats, async () => {
       cluster.resource('widgets').create({ metadata: { name: 'a' }, spec: { size: 10 } }),
       (error) => error instanceof TroupeError && error.message.includes('too large'),
     );
+    if (!options.api) return;
+    await cluster.resource('widgets').create({ metadata: { name: 'a' }, spec: { size: 7 } });
+    const args = ['--kubeconfig', cluster.kubeconfigPath, '--cache-dir', 'cache', 'get', 'widgets'];
+    assert.match((await promisify(execFile)(${JSON.stringify(kubectl)}, args)).stdout, /^a +7/m);
   } finally {
     await cluster.close();
   }
 }, 60_000);`;
 
-const IMPORTS = "import assert from 'node:assert'; import { startCluster, TroupeError } from 'troupe';";
+const IMPORTS = `
+import assert from 'node:assert';
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { startCluster, TroupeError } from 'troupe';`;
 
 let installed: InstalledPackage;
 beforeAll(async () => {
@@ -72,8 +82,7 @@ const write = (name: string, text: string): Promise<void> => writeFile(join(inst
 const node = (...args: string[]): Promise<string> => installed.run(process.execPath, ...args);
 
 test('default Jest', async () => {
-  const requires =
-    "const assert = require('node:assert'); const { startCluster, TroupeError } = require('troupe');";
+  const requires = IMPORTS.replace(/import (.+) from (.+);/g, 'const $1 = require($2);');
   await write('jest.test.cjs', requires + TESTS);
   const report = await node(join(MODULES, 'jest/bin/jest.js'), '--json', 'jest.test.cjs');
   expect(JSON.parse(report).numPassedTests).toBe(2);

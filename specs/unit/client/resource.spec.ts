@@ -1,4 +1,5 @@
 // Typed handles, through the public exports. The type check of `npm test` verifies the lines with @ts-expect-error.
+import type { V1Deployment } from '@kubernetes/client-node';
 import type * as extensions from 'kubernetes-types/apiextensions/v1.js';
 import type * as apps from 'kubernetes-types/apps/v1.js';
 import type * as batch from 'kubernetes-types/batch/v1.js';
@@ -14,7 +15,12 @@ import { bookmark, podOf, ScriptedDoor } from './scripted-door.ts';
 
 let cluster: Cluster;
 beforeEach(async () => {
-  cluster = await startCluster({ definitions: [Order], images: { missing: { exists: false } } });
+  cluster = await startCluster({
+    time: 'virtual',
+    seed: 1,
+    definitions: [Order],
+    images: { missing: { exists: false } },
+  });
 });
 afterEach(() => cluster.close());
 
@@ -145,7 +151,7 @@ test.each(['deployments', 'statefulsets', 'daemonsets'] as const)(
 );
 
 test('a Deployment scales, pauses and resumes', async () => {
-  await cluster.resource('deployments').create(workload('web'));
+  await cluster.resource('deployments').create(workload('web') as V1Deployment);
   const web = cluster.resource('deployments').ref('web');
   await web.rollout.pause();
   await expect(web.rollout.restart()).rejects.toThrow('deployment "web" is paused');
@@ -204,25 +210,21 @@ test('a kind from defineKind infers its types', async () => {
 test("a timeout shows the status, the Events and the pods' warnings", async () => {
   await cluster.resource('pods').create({ metadata: { name: 'unrelated' }, spec: podSpec('missing') });
   await cluster.resource('deployments').create(workload('missing'));
-  for await (const { object } of cluster.resource('events').watch({ fieldSelector: 'type=Warning' })) {
-    if (object.involvedObject.name?.startsWith('web-')) break;
-  }
-  const deadline = new AbortController();
-  const expire = (): boolean => {
-    deadline.abort(new DOMException('expired', 'TimeoutError'));
-    return false;
-  };
-  const { message } = await cluster
-    .resource('deployments')
-    .ref('web')
-    .until(expire, { signal: deadline.signal })
-    .catch((error) => error);
+  const web = cluster.resource('deployments').ref('web');
+  const { message } = await web.rollout.untilComplete({ withinMs: 5_000 }).catch((error) => error);
+  expect(message).toMatch(/^timed out after 5000 ms: deployment default.web: expected a complete rollout; /);
   expect(message).toMatch(
     /"unavailableReplicas":1.*Available=False \(MinimumReplicasUnavailable\).*\nEvents:\n/,
   );
   expect(message).toMatch(/Normal ScalingReplicaSet deployment\/web: /);
   expect(message).toMatch(/Warning Failed pod\/web-.*"missing"/);
   expect(message).not.toContain('unrelated');
+  const deadline = new AbortController();
+  cluster.clock.after(1_000, () => deadline.abort(new DOMException('expired', 'TimeoutError')));
+  await expect(web.untilGone({ signal: deadline.signal })).rejects.toThrow(/aborted.*\nEvents:/);
+  await expect(web.rollout.untilComplete({ withinMs: 700_000 })).rejects.toThrow(
+    'exceeded its progress deadline',
+  );
 });
 
 test('an aborted wait has the reason as its cause', async () => {
