@@ -124,3 +124,27 @@ test('troupe nats context writes a private context for the local cluster', async
     await cluster.remove();
   }
 }, 120_000);
+
+test('troupe up names the subject that its host may not use', async () => {
+  await using server = await userNats(`${JETSTREAM}
+authorization { users: [{ user: app, password: spec, permissions: { publish: { deny: ["$KV.>"] } } }] }`);
+  const env = { TROUPE_SERVER: server.url.replace('//', '//app:spec@') };
+  try {
+    const { code, stderr } = await cli(server.directory, ['up', '--detach', '--runtime', 'simulated'], env);
+    expect(code).toBe(1);
+    expect(stderr).toMatch(/\$KV\.troupe_dev\.\S+: this NATS user has no permission/);
+    expect(stderr).not.toContain('app:spec');
+  } finally {
+    await cli(server.directory, ['down']);
+  }
+}, 120_000);
+
+test('a cluster closes after the caller has drained the connection', async () => {
+  await using server = await userNats(JETSTREAM);
+  const connection = await dial({ servers: server.url });
+  const cluster = await startCluster({ nats: { connection } });
+  await expectPodRuns(cluster);
+  await connection.drain();
+  await expect(cluster.close()).resolves.toBeUndefined();
+  await expect(connect({ connection })).rejects.toThrow('the NATS connection is closed');
+});

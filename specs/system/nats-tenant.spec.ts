@@ -1,8 +1,10 @@
 // Troupe on NATS servers that it does not own: other streams, domains, imports, account limits and permissions.
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect as dial, type NatsConnection } from '@nats-io/transport-node';
 import { streamChecks } from '../../cli/doctor/stream-checks.ts';
+import { freePort } from '../../daemon/nats-server/process.ts';
 import { connect, connectNats, silentTrace, startCluster, systemClock, systemRandom } from '../../index.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import type { NatsSettings } from '../../messaging/nats/settings.ts';
@@ -92,6 +94,28 @@ test('a cluster on a leaf node stores its objects in the domain of the hub', asy
   });
   await using atLeaf = await dial({ servers: leaf.url });
   expect(await api(atLeaf, 'STREAM.NAMES')).toMatchObject({ total: 0 });
+});
+
+test('buckets in a limited account of a clustered hub get three replicas through a leaf node', async () => {
+  const ports = [await freePort('127.0.0.1'), await freePort('127.0.0.1'), await freePort('127.0.0.1')];
+  const routes = JSON.stringify(ports.map((port) => `nats://127.0.0.1:${port}`));
+  const member = (index: number) =>
+    userNats(`server_name: s${index}
+jetstream { store_dir: store, domain: hub }
+cluster { name: hub, listen: "127.0.0.1:${ports[index]}", routes: ${routes} }
+leafnodes { host: "127.0.0.1", port: -1 }
+accounts { APP { jetstream { max_mem: 0, max_file: 600MB, max_bytes_required: true }, users: [{ user: app, password: spec }] } }`);
+  await using first = await member(0);
+  await using _second = await member(1);
+  await using _third = await member(2);
+  await first.logged(/metadata leader/);
+  const remote = await first.logged(/leafnode connections on (\S+)\n/);
+  await using leaf = await userNats(`leafnodes { remotes: [{ url: "nats://app:spec@${remote}" }] }`);
+  await using cluster = await startCluster({ nats: { servers: leaf.url, jsDomain: 'hub' } });
+  await expectPodRuns(cluster);
+  await using tool = await dial({ servers: first.url, ...APP });
+  const { config } = await api(tool, 'STREAM.INFO.KV_troupe_dev_leases');
+  expect(config).toMatchObject({ num_replicas: 3, storage: 'file' });
 });
 
 test('a cluster uses the JetStream API of another account through a prefix', async () => {
