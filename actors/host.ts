@@ -10,6 +10,8 @@ import { garbageCollection } from './cluster/garbage-collector.ts';
 import { FIRST_NAMESPACES, namespaceActor } from './cluster/namespace.ts';
 import { ConfigMap, Secret } from './config/actor.ts';
 import { PodDisruptionBudget } from './disruption/actor.ts';
+import { checkedFactRetention, saveFactSetting } from './kernel/events/fact-outbox.ts';
+import { FactRelay } from './kernel/events/fact-relay.ts';
 import { Host } from './kernel/host.ts';
 import type { HostOptions } from './kernel/host-options.ts';
 import type { ActorDefinition } from './kernel/registry/definition.ts';
@@ -91,6 +93,8 @@ export interface StartHostOptions
   readonly loadBalancerPool?: string;
   /** Changes how much history the whole cluster keeps. Default: the stored setting. */
   readonly historyRetention?: Retention;
+  /** Stores facts in a JetStream stream; `{}` keeps 24 hours and 256 MiB. Default: unchanged, at first off. */
+  readonly factRetention?: Retention | false;
 }
 
 export interface RunningHost extends AsyncDisposable {
@@ -107,8 +111,11 @@ export interface RunningHost extends AsyncDisposable {
 export async function startHost(options: StartHostOptions): Promise<RunningHost> {
   const pool = options.loadBalancerPool === undefined ? undefined : poolConfig(options.loadBalancerPool);
   const retention = checkedRetention(options.historyRetention);
+  const facts = checkedFactRetention(options.factRetention);
   const opened = await openBuckets(options, { services: rangesToSettle(options.services) });
   const ranges = settledRanges(opened.settled, options.cluster, options.services);
+  if (facts !== undefined)
+    await saveFactSetting(options.world.bus, opened.buckets.objects, options.cluster, facts);
   const given = options.definitions ?? [];
   const definitions = [
     ...definitionsFor(ranges, { ...LIVENESS, ...options.liveness }),
@@ -127,6 +134,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   );
   const compactor = new Compactor(kernel, retention);
   kernel.stopped.addEventListener('abort', () => compactor.stop());
+  new FactRelay(kernel).start();
   let kinds: KindHosts;
   try {
     await createFirst(kernel, ranges, pool);

@@ -27,6 +27,7 @@ export interface HostProcessOptions {
   /** When it takes a node for lost; default: as Kubernetes. */
   readonly liveness?: Partial<LivenessLimits>;
   readonly historyRetention?: Retention;
+  readonly factRetention?: Retention | false;
   /** What Services are given from; default: what the cluster has. */
   readonly services?: Partial<ServiceRanges>;
   readonly loadBalancerPool?: string;
@@ -42,11 +43,11 @@ export interface HostProcessOptions {
 /** Serves until `signal` is aborted. Errors: those of connecting and starting; `SETUP` when another has its name. */
 export async function runHost(options: HostProcessOptions): Promise<void> {
   const { name, contextFile, clock, trace, signal } = options;
-  const { limits, replicas, liveness, historyRetention, services, loadBalancerPool } = options;
+  const { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool } = options;
   const natsDirectory = options.directory === undefined ? undefined : placeOf(options.directory).nats;
   const own = { asksServers: true, natsDirectory };
   const { world, nats, context } = await connectFrom({ ...options, ...own, name: `host ${name}` });
-  const given = { limits, replicas, liveness, historyRetention, services, loadBalancerPool };
+  const given = { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool };
   const ending = new AbortController();
   try {
     const host = await startHost({ world, cluster: context.cluster, name, ...given });

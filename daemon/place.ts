@@ -94,6 +94,7 @@ export interface Plan {
   /** When its hosts take a node for lost. */
   readonly liveness?: Partial<LivenessLimits>;
   readonly historyRetention?: Retention;
+  readonly factRetention?: Retention | false;
   /** What its Services are given from. */
   readonly services?: Partial<ServiceRanges>;
   readonly loadBalancerPool?: string;

@@ -1,5 +1,6 @@
 // The options of `startCluster` and their validation, which runs before anything is started.
 
+import { checkedFactRetention } from '../actors/kernel/events/fact-outbox.ts';
 import { KERNEL_LIMITS, type KernelLimits } from '../actors/kernel/limits.ts';
 import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
 import { checkedRetention, type Retention } from '../actors/kernel/store/retention.ts';
@@ -63,6 +64,8 @@ export interface ClusterOptions {
   readonly loadBalancerPool?: string;
   /** How much history the store keeps. Default for a new cluster: one hour and 256 MiB. */
   readonly historyRetention?: Retention;
+  /** Stores facts in a JetStream stream; `{}` keeps 24 hours and 256 MiB. Off in a new cluster. */
+  readonly factRetention?: Retention | false;
   /** Limits of the hosts, such as `maxReplicas` and `maxPods`. */
   readonly limits?: Partial<KernelLimits>;
   /** A `ManualClock` selects virtual time on that clock. */
@@ -126,6 +129,7 @@ const RULES: Record<keyof ClusterOptions, Rule> = {
   ),
   services: fields<ServiceRanges>({ network: text, nodePorts: text, podNetwork: text }),
   loadBalancerPool: ofType('string'),
+  factRetention: (retention) => checkedFactRetention(retention as Retention),
   historyRetention: (retention) => checkedRetention(retention as Retention),
   limits: fields({
     ...Object.fromEntries(Object.keys(KERNEL_LIMITS).map((name) => [name, atLeast(0)])),
@@ -147,6 +151,7 @@ export function checkClusterOptions(options: ClusterOptions): void {
   const isReal = options.runtime === 'containerd';
   const isVirtual = time === 'virtual' || clock instanceof ManualClock;
   const conflicts: [found: unknown, option: string, reason: string][] = [
+    [options.factRetention && nats === 'memory', 'factRetention', 'requires a NATS server with JetStream'],
     [time && clock, 'time', 'cannot be combined with clock'],
     [seed !== undefined && options.random, 'seed', 'cannot be combined with random'],
     [

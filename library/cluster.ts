@@ -159,8 +159,17 @@ async function startMembers(
   options: ClusterOptions,
   { cluster, worldOf, closers, machine }: Startup,
 ): Promise<Pick<Parts, 'hosts' | 'nodes'>> {
-  const { definitions, limits, historyRetention, services, loadBalancerPool, images } = options;
-  const settings = { cluster, definitions, limits, historyRetention, services, loadBalancerPool };
+  const { definitions, limits, historyRetention, factRetention, services, loadBalancerPool, images } =
+    options;
+  const settings = {
+    cluster,
+    definitions,
+    limits,
+    historyRetention,
+    factRetention,
+    services,
+    loadBalancerPool,
+  };
   const hosts: RunningHost[] = [];
   for (let index = 1; index <= (options.hosts ?? 1); index += 1) {
     const host = await startHost({ ...settings, name: `h${index}`, world: await worldOf(`h${index}`) });

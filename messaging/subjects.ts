@@ -35,6 +35,10 @@ export const SUBJECTS = {
     form: 'troupe.<cluster>.fact.<plural>.<namespace>.<name>.<fact>',
     about: 'Announced after a commit: one CloudEvents JSON message.',
   },
+  stored: {
+    form: 'troupe.<cluster>.stored.<plural>.<namespace>.<name>.<fact>',
+    about: 'With `--fact-retention`: committed facts, in the stream `troupe_<cluster>_facts`.',
+  },
   beat: {
     form: 'troupe.<cluster>.beat.<node>',
     about: 'Heartbeats of nodes; those of hosts go to `troupe.<cluster>.beat.host.<host>`.',
@@ -121,6 +125,8 @@ export function subjectsOf(cluster: string) {
     fact: (id: ActorId, fact: string) => `${root}.fact.${path(id)}.${fact}`,
     /** `filter` is a key filter such as `pods.default.*`, or `>`. */
     facts: (filter = '>') => `${root}.fact.${filter === '>' ? '>' : `${filter}.>`}`,
+    storedFact: (key: string, fact: string) => `${root}.stored.${key}.${fact}`,
+    storedFacts: (filter = '>') => `${root}.stored.${filter === '>' ? '>' : `${filter}.>`}`,
     beat: (who: string) => `${root}.beat.${toToken(who)}`,
     beats: `${root}.beat.*`,
     hostBeat: (host: string) => `${root}.beat.host.${toToken(host)}`,
@@ -183,6 +189,10 @@ export function meetingOf(subject: string, text: string | undefined): Meeting | 
 export function bucketsOf(cluster: string) {
   const name = `${PREFIX}_${toToken(cluster)}`;
   return { objects: name, leases: `${name}_leases`, events: `${name}_events` };
+}
+
+export function factStreamOf(cluster: string): string {
+  return `${bucketsOf(cluster).objects}_facts`;
 }
 
 /** Takes the node's prefix off a subject: the tokens behind the cluster's name, and whose they are. */

@@ -6,7 +6,7 @@ import { type Place, type Plan, placeOf, readPlan } from '../../daemon/place.ts'
 import { roleProcesses } from '../../daemon/roles.ts';
 import { stateFiles } from '../../daemon/state-files.ts';
 import { takeDown } from '../../daemon/take-down.ts';
-import { bucketsOf } from '../../messaging/subjects.ts';
+import { bucketsOf, factStreamOf } from '../../messaging/subjects.ts';
 import type { CommandDefinition } from '../command.ts';
 import type { Io } from '../io.ts';
 import { Progress } from '../up/progress.ts';
@@ -78,6 +78,7 @@ function keptLines(place: Place, plan: Plan | undefined): string[] {
   if (plan && !plan.privateServer && !plan.joined) {
     const { objects, leases, events } = bucketsOf(plan.cluster);
     lines.push(`the cluster's data remains on your NATS server: buckets ${objects}, ${leases}, ${events}`);
+    if (plan.factRetention) lines.push(`its facts remain in the stream ${factStreamOf(plan.cluster)}`);
   }
   return lines;
 }

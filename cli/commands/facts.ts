@@ -6,6 +6,7 @@ import { storagePlural } from '../../schemas/custom/custom-kind.ts';
 import { groupOf } from '../../schemas/kind.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
+import { POINT_FORMS, pointOfFlag } from '../point-in-time.ts';
 import { outputOf } from '../print/output.ts';
 import { oneLine } from '../print/table.ts';
 import { kindOfWord, kindsFor } from '../resources.ts';
@@ -13,6 +14,7 @@ import type { Session } from '../session.ts';
 
 interface FactsOptions {
   readonly output?: string;
+  readonly since?: string;
   readonly count?: string;
 }
 
@@ -22,6 +24,7 @@ export const command: CommandDefinition<FactsOptions> = {
       .argument('[filter...]', 'a kind, KIND/NAME, or a key with wildcards such as pods.default.*')
       .usage('[FILTER] [options]')
       .option('-o, --output <format>', 'output format: json (one CloudEvent per line)')
+      .option('--since <when>', `replay stored facts after ${POINT_FORMS}`)
       .option('--count <number>', 'exit after this many facts')
       .addHelpText(
         'after',
@@ -40,8 +43,9 @@ export const command: CommandDefinition<FactsOptions> = {
     const output = outputOf(options.output, ['json']);
     const left = options.count === undefined ? Number.POSITIVE_INFINITY : Number(options.count);
     if (!(left >= 1)) throw new UsageError(`invalid argument "${options.count}" for "--count" flag`, 'facts');
+    const since = pointOfFlag('--since', options.since, session.clock.now());
     const client = await session.client();
-    const facts = client.facts(await filterOf(session, args));
+    const facts = client.facts(await filterOf(session, args), { since });
     const end = () => void facts.return?.();
     session.io.signal.addEventListener('abort', end);
     if (session.io.signal.aborted) end();

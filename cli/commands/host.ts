@@ -15,7 +15,7 @@ import { clusterLimitsOf, declareClusterLimits } from '../up/cluster-limit-flags
 import { declareLiveness, livenessOf } from '../up/liveness-flags.ts';
 import { declareRemembered } from '../up/remembered-flags.ts';
 import { declareReplicas, replicasOf } from '../up/replicas.ts';
-import { declareRetention, retentionOf } from '../up/retention-flags.ts';
+import { declareRetention, factRetentionOf, retentionOf } from '../up/retention-flags.ts';
 import { declareServices, loadBalancerPoolOf, servicesOf } from '../up/service-flags.ts';
 
 interface HostFlags extends JoinFlags {
@@ -56,9 +56,10 @@ export const command: CommandDefinition<HostFlags> = {
     await joinFirst({ flags, role: 'host', name, directory: own, contextFile, io, clock, trace });
     const ports = { clock, trace, signal };
     const historyRetention = retentionOf(flags, 'host') ?? plan?.historyRetention;
+    const factRetention = factRetentionOf(flags, 'host') ?? plan?.factRetention;
     const limits = { ...plan?.clusterLimits, ...clusterLimitsOf(flags, 'host') };
     const given = { limits, historyRetention, replicas, liveness, services, loadBalancerPool, apiListen };
-    await runHost({ name, contextFile, directory, syncAlways, ...given, ...ports });
+    await runHost({ name, contextFile, directory, syncAlways, factRetention, ...given, ...ports });
     return 0;
   },
 };

@@ -1,4 +1,4 @@
-// The flags that limit the history of the object store.
+// The flags that limit the history of the object store and the stream of facts.
 import type { Command } from 'commander';
 import { checkedRetention, MIN_RETENTION, type Retention } from '../../actors/kernel/store/retention.ts';
 import { bytesOf, parseQuantity } from '../../schemas/quantity.ts';
@@ -7,13 +7,30 @@ import { parseDuration } from '../print/time.ts';
 
 export interface RetentionFlags {
   readonly historyRetention?: string;
+  readonly factRetention?: string;
   readonly historyMaxBytes?: string;
 }
 
 export function declareRetention(on: Command): Command {
   return on
     .option('--history-retention <duration>', 'how long old versions of objects are kept (new clusters: 1h)')
-    .option('--history-max-bytes <quantity>', 'total size of old versions to keep (default: 256Mi)');
+    .option('--history-max-bytes <quantity>', 'total size of old versions to keep (default: 256Mi)')
+    .option('--fact-retention <duration>', 'store facts in a JetStream stream for this long; 0 turns it off');
+}
+
+/** Undefined if the flag is not given. Errors: a UsageError. */
+export function factRetentionOf(
+  { factRetention: age }: RetentionFlags,
+  command: string,
+): Retention | false | undefined {
+  if (age === undefined) return undefined;
+  const maxAgeMs = parseDuration(age) ?? -1;
+  if (maxAgeMs === 0) return false;
+  if (maxAgeMs >= MIN_RETENTION.maxAgeMs) return { maxAgeMs };
+  throw new UsageError(
+    `invalid argument "${age}" for "--fact-retention" flag: must be 0 or at least 30s`,
+    command,
+  );
 }
 
 /** Undefined if neither flag is given. Errors: a UsageError. */

@@ -17,7 +17,7 @@ import {
 import { type ProxyFlags, proxyOf } from './proxy-flags.ts';
 import type { ForgetFlags } from './remembered-flags.ts';
 import { replicasOf } from './replicas.ts';
-import { type RetentionFlags, retentionOf } from './retention-flags.ts';
+import { factRetentionOf, type RetentionFlags, retentionOf } from './retention-flags.ts';
 import { loadBalancerPoolOf, type ServiceFlags, servicesOf } from './service-flags.ts';
 
 export interface SettingFlags
@@ -50,6 +50,7 @@ export function settingsOf(flags: SettingFlags, command: string, runtime: Settin
     apiListen: apiListenOf(flags, command),
     replicas: replicasOf(flags.replicas, command),
     liveness: livenessOf(flags, command),
+    factRetention: factRetentionOf(flags, command),
     historyRetention: retentionOf(flags, command),
     clusterLimits: clusterLimitsOf(flags, command),
     services: servicesOf(flags, command),

@@ -27,6 +27,7 @@ import { type CustomResource, type RefOf, Resource, type ResourceOptions } from 
 import { scaleOf } from './scale.ts';
 import { objectsOf, withNamespace, withoutTail } from './shapes.ts';
 import { unlessAborted } from './signals.ts';
+import { StoredFacts } from './stored-facts.ts';
 import { addressOf, collectionOf, kindNamed, targetOf } from './target.ts';
 import type {
   Applied,
@@ -268,23 +269,22 @@ export class Client implements AsyncDisposable {
    */
   async usage(kind: 'pods' | 'nodes', options: UsageOptions = {}): Promise<MetricsList> {
     const { namespace, name, ...selectors } = options;
-    const id =
-      name === undefined
-        ? collectionOf(await this.kinds.named(kind), namespace)
-        : targetOf(await this.kinds.named(kind), name);
+    const named = await this.kinds.named(kind);
+    const id = name === undefined ? collectionOf(named, namespace) : targetOf(named, name);
     const { value } = await ask(this.#requester, { verb: 'usage', id, options: selectors });
     return value as MetricsList;
   }
 
   /**
    * Subscribes to the cluster's facts. `filter` is an object key with NATS wildcards: `pods.default.*`,
-   * `nodes.>`. Facts can be lost while disconnected, so read the object for its authoritative state.
+   * `nodes.>`. Facts can be lost while disconnected. With `since`, it replays and follows the stored facts instead.
    */
-  facts(filter = '>'): AsyncIterableIterator<Fact> & AsyncDisposable {
+  facts(filter = '>', options: { since?: PointInTime } = {}): AsyncIterableIterator<Fact> & AsyncDisposable {
+    const keys = withoutTail(filter);
+    const isStored = Object.values(options).some((value) => value !== undefined);
+    if (isStored) return new StoredFacts(this.#requester, this.cluster, keys, options);
     const { bus, subjects } = this.#requester;
-    const stream = new FactStream(bus, subjects.facts(withoutTail(filter)), (closed) =>
-      this.#facts.delete(closed),
-    );
+    const stream = new FactStream(bus, subjects.facts(keys), (closed) => this.#facts.delete(closed));
     this.#facts.add(stream);
     return stream;
   }

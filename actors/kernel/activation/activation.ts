@@ -14,7 +14,7 @@
 // reply was lost is neither done nor undone to us: we forget too, load, and see in the record's `applied`
 // whether it was ours.
 //
-// There is no outbox. What a state wants from the world is asked for on entry and asked again by the state's
+// Effects have no outbox. What a state wants from the world is asked for on entry and asked again by the state's
 // own named delay; and it is asked again here when an unsettled record is loaded, because the host that
 // committed it may have died before it performed. Every effect carries the record's revision as a fence, and
 // receivers refuse one lower than they have seen: what a deposed owner still sends is not obeyed.
@@ -27,6 +27,7 @@ import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { checkObjectSize } from '../api/sizes.ts';
 import { RECONCILE } from '../dispatch/observation.ts';
 import { Reconciler } from '../dispatch/reconciler.ts';
+import { withFacts } from '../events/fact-outbox.ts';
 import { admissionOf } from '../registry/admission.ts';
 import { type ActorDefinition, type ActorLimits, tellable } from '../registry/definition.ts';
 import { type ActorRecord, present, stateOf } from '../store/record.ts';
@@ -259,7 +260,9 @@ export class Activation {
   private async commit(decision: Decision): Promise<number> {
     // Reading takes its time: this host may have been paused meanwhile.
     if (this.closed || !this.host.owns(this.id)) throw moved(this.key);
-    return decision.remove ? this.held.remove() : this.held.store(decision.record!);
+    return decision.remove
+      ? this.held.remove()
+      : this.held.store(withFacts(decision.record!, decision, this.host.view));
   }
 
   private follow(mail: Mail, decision: Decision, revision: number): void {

@@ -13,6 +13,11 @@ export interface Quarantine {
   readonly message: string;
 }
 
+export interface CommittedFact {
+  readonly fact: string;
+  readonly [detail: string]: unknown;
+}
+
 export interface ActorState {
   readonly value: unknown;
   /** The machine's context without `object`. */
@@ -36,6 +41,8 @@ export interface ActorState {
   /** A user's actor reacted to its deletion with another state. It stays until it reaches a final state. */
   readonly isCleaningUp?: true;
   readonly quarantine?: Quarantine;
+  /** The facts of the commit whose `applied` is `id`. Only in a cluster that stores facts. */
+  readonly outbox?: { readonly id: string; readonly facts: readonly CommittedFact[] };
   /** The version of its kind's records it is stored in; 1 when left out. */
   readonly version?: number;
 }

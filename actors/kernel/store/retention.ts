@@ -18,15 +18,18 @@ export const DEFAULT_RETENTION = { maxAgeMs: 3_600_000, maxBytes: 256 * 2 ** 20 
 export const MIN_RETENTION = { maxAgeMs: 30_000, maxBytes: 2 ** 20 } as const;
 
 /** The fields that are set; undefined if none is. Errors: `BAD_REQUEST`. */
-export function checkedRetention(retention: Retention = {}): Retention | undefined {
+export function checkedRetention(
+  retention: Retention = {},
+  option = 'historyRetention',
+): Retention | undefined {
   if (typeof retention !== 'object' || retention === null)
-    throw new TroupeError('BAD_REQUEST', 'historyRetention: must be an object with maxAgeMs or maxBytes');
+    throw new TroupeError('BAD_REQUEST', `${option}: must be an object with maxAgeMs or maxBytes`);
   const fields = Object.entries(retention).filter(([, value]) => value !== undefined);
   for (const [field, value] of fields) {
     const min: number | undefined = MIN_RETENTION[field as keyof Retention];
     if (Number.isFinite(value) && value >= min) continue;
     const why = min ? `must be a finite number of at least ${min}` : 'unknown field';
-    throw new TroupeError('BAD_REQUEST', `historyRetention.${field}: ${why}`);
+    throw new TroupeError('BAD_REQUEST', `${option}.${field}: ${why}`);
   }
   return fields.length > 0 ? Object.fromEntries(fields) : undefined;
 }

@@ -1,0 +1,85 @@
+// The setting that turns the stream of facts on, and the facts that a commit then stores in its record.
+import { FactLog, type FactLogLimits } from '../../../messaging/fact-log.ts';
+import type { Bucket, Bus } from '../../../messaging/ports.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
+import type { Effect } from '../activation/step.ts';
+import { changeKept, readKept } from '../store/kept.ts';
+import type { ActorRecord, CommittedFact } from '../store/record.ts';
+import { checkedRetention, clusterId, type Retention } from '../store/retention.ts';
+import type { View } from '../store/view.ts';
+
+const DEFAULT_LIMITS: FactLogLimits = { maxAgeMs: 24 * 3_600_000, maxBytes: 256 * 2 ** 20 };
+/** The details of one commit's facts must fit into the room that a record has beside its object. */
+const MAX_DETAIL_BYTES = 2_048;
+
+export interface FactSetting extends FactLogLimits {
+  /** The revision at which the stream was turned on. */
+  readonly afterRevision: number;
+}
+
+/** Undefined if the cluster does not store facts. */
+export function factSettingIn(view: View): FactSetting | undefined {
+  for (const { record } of view.all('clusters')) return settingOf(record);
+  return undefined;
+}
+
+function settingOf(cluster: ActorRecord | undefined): FactSetting | undefined {
+  return (cluster?.object.spec as { factRetention?: FactSetting } | undefined)?.factRetention;
+}
+
+/** Errors: `BAD_REQUEST`. */
+export function checkedFactRetention(given: Retention | false | undefined): Retention | false | undefined {
+  return given === undefined || given === false ? given : (checkedRetention(given, 'factRetention') ?? {});
+}
+
+/** Creates the stream and stores the setting. `false` turns it off and leaves the stream to expire. */
+export async function saveFactSetting(
+  bus: Bus,
+  bucket: Bucket,
+  cluster: string,
+  wanted: Retention | false,
+): Promise<void> {
+  const before = settingOf((await readKept(bucket, clusterId(cluster)))?.record);
+  const factRetention = wanted
+    ? { ...DEFAULT_LIMITS, afterRevision: await bucket.lastRevision(), ...before, ...wanted }
+    : undefined;
+  if (sameJson(before, factRetention)) return;
+  if (factRetention) await new FactLog(bus, cluster).ensure(factRetention);
+  await changeKept(bucket, clusterId(cluster), (record) => {
+    if (!record) throw new TroupeError('NOT_FOUND', `the record of cluster "${cluster}" is missing`);
+    return {
+      ...record,
+      object: { ...record.object, spec: { ...(record.object.spec as object), factRetention } },
+    };
+  });
+}
+
+/** The record to commit: unchanged unless the cluster stores facts. A fact's ID is unique, so each name counts once. */
+export function withFacts(
+  record: ActorRecord,
+  decision: { readonly fact?: string; readonly effects: readonly Effect[] },
+  view: View,
+): ActorRecord {
+  if (!factSettingIn(view)) return record;
+  const facts = new Map<string, CommittedFact>(
+    decision.fact ? [[decision.fact, { fact: decision.fact }]] : [],
+  );
+  let bytes = 0;
+  for (const { type, params } of decision.effects) {
+    if (type !== 'announce') continue;
+    const given = params as CommittedFact;
+    bytes += Buffer.byteLength(JSON.stringify(given));
+    facts.set(given.fact, bytes > MAX_DETAIL_BYTES ? { fact: given.fact, truncated: true } : given);
+  }
+  if (facts.size === 0) return record;
+  return {
+    ...record,
+    actor: { ...record.actor, outbox: { id: record.actor.applied, facts: [...facts.values()] } },
+  };
+}
+
+/** Some commits copy the previous record, including an outbox that is not theirs. */
+export function factsIn({ actor: { outbox, applied } }: ActorRecord): readonly CommittedFact[] {
+  return outbox && outbox.id === applied ? outbox.facts : [];
+}
