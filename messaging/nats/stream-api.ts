@@ -119,7 +119,10 @@ export class StreamApi {
   }
 
   /** Removes a subject's messages up to and including `seq`. */
-  async purge(stream: string, filter: string, seq: number): Promise<void> {
+  async purge(stream: string, subject: string, seq: number): Promise<void> {
+    // nats-server 2.9.10 moves every consumer whose filter contains the purged one forward, past messages of other
+    // keys that it has not delivered. This filter selects the same messages, but no `$KV.…` filter contains it.
+    const filter = subject.replace('$KV.', '*.');
     await this.#ask(`STREAM.PURGE.${stream}`, { filter, seq: seq + 1 }, this.#timeoutMs);
   }
 

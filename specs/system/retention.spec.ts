@@ -114,6 +114,17 @@ describe.each([
     await eventually(async () => expect(await bucket.history('secrets.default.a')).toHaveLength(1));
     expect(await cluster.get('secrets', 'a')).toEqual(current);
     expect(JSON.stringify(await retentionChecks(bucket, 'dev'))).toContain('deny_delete');
+
+    // A watcher that is behind during a purge still gets the writes of other keys.
+    const watch = bucket.watch({ fromRevision: await bucket.lastRevision() })[Symbol.asyncIterator]();
+    await watch.next();
+    for (let n = 0; n < 700; n += 1) await bucket.put(`widgets.default.w${n}`, new Uint8Array(1));
+    await cluster.replace(secretOf('a', 'newest'));
+    await eventually(async () => expect(await bucket.history('secrets.default.a')).toHaveLength(1));
+    const keys: string[] = [];
+    while (!keys.includes('secrets.default.a')) keys.push((await watch.next()).value.entry?.key ?? '');
+    await watch.return?.();
+    expect(keys.filter((key) => key.startsWith('widgets.'))).toHaveLength(700);
   });
 });
 

@@ -52,8 +52,9 @@ function fill(end: 'stop' | 'kill' = 'stop'): Promise<Snapshot> {
 const read = () => serve(async (_, access) => (await takeSnapshot(access))!);
 const valuesOf = ({ records }: Snapshot) =>
   Object.fromEntries(records.map(({ key, value }) => [key, decode(value)]));
+/** With the filter that compaction uses. */
 const purge = ({ bus }: StoreAccess, key: string, keep = 0) =>
-  bus.request('$JS.API.STREAM.PURGE.KV_troupe_spec', encode({ filter: `$KV.troupe_spec.${key}`, keep }), {
+  bus.request('$JS.API.STREAM.PURGE.KV_troupe_spec', encode({ filter: `*.troupe_spec.${key}`, keep }), {
     timeoutMs: 10_000,
   });
 const block = (folder: string) => join(folder, 'msgs/1.blk');
