@@ -1,4 +1,5 @@
 // One process of nats-server: whether it lives, whether it answers, and its end, all within bounds.
+import { randomInt } from 'node:crypto';
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import type { Clock } from '../../messaging/ports.ts';
@@ -97,14 +98,23 @@ export function send(pid: number, signal: 'SIGTERM' | 'SIGKILL' | 'SIGHUP'): voi
   }
 }
 
-/** A port that nobody uses now. */
-export function freePort(host: string): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const probe = createServer();
-    probe.on('error', (cause) => reject(new TroupeError('SETUP', `no port is free on ${host}`, { cause })));
-    probe.listen(0, host, () => {
-      const address = probe.address();
-      probe.close(() => resolve(typeof address === 'object' && address ? address.port : 0));
+/** Below node ports and below the ephemeral range, where any outgoing connection could take a stopped server's port. */
+const FIRST_PORT = 16_000;
+const PORTS = 14_000;
+const MAX_PROBES = 100;
+let nextPort = randomInt(PORTS);
+
+/** A port that is unused now. Consecutive calls return different ports. */
+export async function freePort(host: string): Promise<number> {
+  for (let probes = 1; ; probes += 1) {
+    nextPort = (nextPort + 1) % PORTS;
+    const port = FIRST_PORT + nextPort;
+    const cause = await new Promise<NodeJS.ErrnoException | undefined>((resolve) => {
+      const probe = createServer().on('error', resolve);
+      probe.listen(port, host, () => probe.close(() => resolve(undefined)));
     });
-  });
+    if (!cause) return port;
+    if (cause.code !== 'EADDRINUSE' || probes >= MAX_PROBES)
+      throw new TroupeError('SETUP', `no port is free on ${host}`, { cause });
+  }
 }

@@ -211,7 +211,8 @@ test('a supervisor that was killed is followed by one that takes over; down --ke
     expect(down.code).toBe(0);
     expect(roleProcesses(cluster.directory)).toEqual([]);
     expect(serverProcesses(placeOf(cluster.directory).nats)).toEqual([]);
-    expect((await cluster.up()).code).toBe(0);
+    const { code, stderr } = await cluster.up();
+    expect(code === 0 || stderr).toBe(true);
     const got = await cluster.troupe('get', 'pod', 'web', '-o', 'json');
     expect(JSON.parse(got.stdout).metadata.uid).toBe(made.metadata.uid);
   } finally {
