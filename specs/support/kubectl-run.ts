@@ -1,5 +1,7 @@
 // Runs the real kubectl against a cluster that `troupe up` started.
+
 import { spawn } from 'node:child_process';
+import { mkdtemp, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { placeOf } from '../../daemon/place.ts';
 import { kubectl } from './kubectl.ts';
@@ -13,17 +15,18 @@ export const rowsOf = (text: string) =>
     .map((line) => line.trim().split(/ {2,}/));
 
 export function kubectlFor(clusterOf: () => RealCluster) {
+  let home: string;
+  beforeAll(async () => {
+    home = await mkdtemp('/tmp/troupe-kubectl-');
+  });
+  afterAll(() => rm(home, { recursive: true, force: true }));
+
   /** Runs kubectl to its end, which it has to come to within 60 s; `input` is what it reads. */
   function run(line: string, input = ''): Promise<CommandResult> {
     const { directory } = clusterOf();
-    const words = [
-      '--kubeconfig',
-      placeOf(directory).kubeconfig,
-      '--cache-dir',
-      path.join(directory, 'kubectl'),
-    ];
+    const words = ['--kubeconfig', placeOf(directory).kubeconfig, '--cache-dir', path.join(home, 'cache')];
     return new Promise((resolve, reject) => {
-      const env = { PATH: process.env.PATH, HOME: directory };
+      const env = { PATH: process.env.PATH, HOME: home };
       const child = spawn(kubectl, [...words, ...line.split(' ')], { env, timeout: 60_000 });
       const said = { stdout: '', stderr: '' };
       for (const name of ['stdout', 'stderr'] as const) {
