@@ -101,6 +101,10 @@ test('up encrypts a store, refuses a damaged one, and starts from a backup in a 
     await fails(run('up', '--supervise'), 'is damaged');
     expect(await succeeds(run(...UP, '--accept-data-loss'))).toContain('data loss in the store was accepted');
     expect(await secrets(cluster)).not.toContain('kept');
+    await succeeds(run('down', '--keep-data'));
+    fs.rmSync((await streamFolder(store))!, { recursive: true });
+    // The flag is not remembered.
+    await fails(cluster.up(), 'is damaged');
 
     await succeeds(run('down'));
     await fails(run('restore', file, '--cluster=spec'), 'it is encrypted');
@@ -113,6 +117,46 @@ test('up encrypts a store, refuses a damaged one, and starts from a backup in a 
     await cluster.remove();
   }
 });
+
+test.each([
+  ['installed', false, {}],
+  ['installed', true, {}],
+  ['newer', true, newerServer],
+])(
+  'kill -9 after Secrets were erased raises no alarm (%s server, encrypted: %s)',
+  async (name, isEncrypted, env) => {
+    const key = join(root, `${name}-${isEncrypted}.key`);
+    fs.writeFileSync(key, randomBytes(32).toString('hex'), { mode: 0o600 });
+    const flags = isEncrypted ? [`--encryption-key-file=${key}`] : [];
+    const cluster = await startRealCluster({ runtime: 'simulated', flags, env });
+    try {
+      for (let n = 0; n < 40; n += 1) {
+        const secret = {
+          apiVersion: 'v1',
+          kind: 'Secret',
+          metadata: { name: `s${n}` },
+          stringData: { a: 'x'.repeat(200_000) },
+        };
+        await cluster.client.create(secret);
+        if (n % 20 !== 0) await cluster.client.delete('secrets', `s${n}`);
+      }
+      const bucket = await cluster.nats.store.bucket('troupe_spec');
+      await until(
+        'the deleted values are erased',
+        async () =>
+          (await bucket.history('secrets.default.s39')).every(({ operation }) => operation === 'delete') ||
+          undefined,
+        60_000,
+      );
+      await createSecret(cluster, 'z');
+      for (const role of ['up', 'nats-server', 'host', 'node'] as const) await cluster.kill(role);
+      expect(await succeeds(cluster.up())).not.toContain('unsynced');
+      expect(await secrets(cluster)).toBe('secret/s0\nsecret/s20\nsecret/z\n');
+    } finally {
+      await cluster.remove();
+    }
+  },
+);
 
 test("backup and restore work on the user's replicated NATS", async () => {
   const nats = await startNatsCluster({ directory: join(root, 'servers'), environment: newerServer });
