@@ -40,7 +40,7 @@ afterAll(async () => {
 
 /** Runs the command that the firewall warning suggests. */
 async function openFirewall(machine: IsolatedMachine, output: string): Promise<void> {
-  const warning = /WARNING: .*FORWARD drops .* 172\.28\.0\.0\/16.* To fix: (.*)/;
+  const warning = /WARNING: .*FORWARD has a drop policy.* 172\.28\.0\.0\/16.* To fix: (.*)/;
   expect(output).toMatch(warning);
   await machine.run(warning.exec(output)![1]!);
   // Docker must still be able to read its table.
