@@ -236,7 +236,7 @@ function nextLines({ io }: Session, plan: LabPlan): string[] {
     isUsual && plan.cluster === plan.name ? `--cluster ${plan.cluster}` : `--context-file ${context}`;
   return [
     'Next:',
-    `  ${command} ${where} apply -f examples/nginx-pod.yaml`,
+    `  ${command} ${where} create deployment web --image=nginx`,
     `  ${command} ${where} get pods -o wide`,
     `  ${command} lab cut n1${lab}`,
     `  ${command} lab down${lab}`,

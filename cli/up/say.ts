@@ -32,7 +32,7 @@ export function nextLines(
 ): string[] {
   return [
     'Next:',
-    `  ${command}${context} apply -f examples/nginx-pod.yaml`,
+    `  ${command}${context} create deployment web --image=nginx`,
     `  ${command}${context} get pods -o wide`,
     `  ${command}${context} facts`,
     `  export KUBECONFIG=${kubeconfig}; kubectl get services`,
