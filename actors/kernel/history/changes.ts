@@ -1,8 +1,11 @@
 // Describes the entries of one key as changes. The cause is derived from what a record holds anyway, its request IDs,
 // fences and deadlines, so that history adds nothing to a write.
+
 import type { ChangeCause, ObjectChange } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { preciseTimestamp } from '../../../schemas/time.ts';
+import type { ActorDefinition } from '../registry/definition.ts';
+import { newestVersion, upgraded, versionOf } from '../registry/versions.ts';
 import { type ActorRecord, decodeRecord } from '../store/record.ts';
 import { boundedDiff, diffOf } from './diff.ts';
 
@@ -20,11 +23,15 @@ export function isCreation(record: ActorRecord | undefined): boolean {
 }
 
 /** `diffBytes` bounds all diffs together; 0 leaves them out. */
-export function changesOf(entries: readonly Entry[], diffBytes: number): ObjectChange[] {
+export function changesOf(
+  entries: readonly Entry[],
+  diffBytes: number,
+  definition?: ActorDefinition,
+): ObjectChange[] {
   const changes: ObjectChange[] = [];
   let before: ActorRecord | undefined;
   for (const entry of entries) {
-    const after = recordIn(entry);
+    const after = inNewestVersion(entry, definition);
     const diff = before && after && diffBytes > 0 && diffOf(before.object, after.object);
     changes.push({
       type: after ? (isCreation(after) ? 'ADDED' : 'MODIFIED') : 'DELETED',
@@ -38,6 +45,13 @@ export function changesOf(entries: readonly Entry[], diffBytes: number): ObjectC
     before = after;
   }
   return changes;
+}
+
+/** A host writes the oldest version until it has heard the others, and versions can name states differently. */
+function inNewestVersion(entry: Entry, definition: ActorDefinition | undefined): ActorRecord | undefined {
+  const record = recordIn(entry);
+  const isOld = record && definition && versionOf(record) < newestVersion(definition);
+  return isOld ? upgraded(record, definition, entry.key) : record;
 }
 
 function causeOf(before: ActorRecord | undefined, after: ActorRecord, atMs: number): ChangeCause {

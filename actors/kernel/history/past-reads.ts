@@ -93,7 +93,8 @@ export class PastReads {
     const entries = await bucket.history(keyOf(id));
     if (since) await indexAt(this.host, entries, since);
     if (entries.length === 0) throw notFound(id);
-    const changes = changesOf(entries, kind.confidential ? 0 : pageBytes(world.bus) / 2).filter(
+    const diffBytes = kind.confidential ? 0 : pageBytes(world.bus) / 2;
+    const changes = changesOf(entries, diffBytes, this.host.registry.get(id.plural)).filter(
       (_, at) => !since || entries[at]![since.by] > since.value,
     );
     const complete = since !== undefined || changes[0]!.type === 'ADDED';

@@ -1,5 +1,7 @@
 // Reads of the past against recorded lists, at the edge of the retention window, and with bad options.
+
 import { diffOf } from '../../../actors/kernel/history/diff.ts';
+import { startCluster } from '../../../index.ts';
 import type { ObjectList } from '../../../messaging/client/types.ts';
 import { seededRandom } from '../../../messaging/memory/index.ts';
 import { KernelWorld } from '../../support/kernel-world.ts';
@@ -89,4 +91,15 @@ test('a diff escapes keys and removes array items from the end', () => {
     { op: 'replace', path: '/c', oldValue: null, value: {} },
     { op: 'add', path: '/constructor', value: 1 },
   ]);
+});
+
+test('states have their current names, even in records written in the first version', async () => {
+  await using cluster = await startCluster({ time: 'virtual' });
+  await cluster.apply(`{apiVersion: apps/v1, kind: Deployment, metadata: {name: web}, spec: {
+    selector: {matchLabels: {a: b}},
+    template: {metadata: {labels: {a: b}}, spec: {containers: [{name: main, image: nginx}]}}}}`);
+  await cluster.advance('1s');
+  const states = (await cluster.history('deployments', 'web')).changes.map(({ state }) => state.to);
+  expect(states).toContain('scaling');
+  expect(states).not.toContain('resting');
 });
