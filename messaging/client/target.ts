@@ -58,11 +58,11 @@ export function addressOf(
     const text = `no matches for kind "${object.kind}" in version "${object.apiVersion}"`;
     throw new TroupeError('UNSUPPORTED', text);
   }
-  const { name = '', namespace: given } = (object.metadata ?? {}) as Partial<KubeObject['metadata']>;
+  const { name, namespace: given } = (object.metadata ?? {}) as Partial<KubeObject['metadata']>;
   const id = {
     plural: kind.plural,
     namespace: kind.namespaced ? String(given || namespace) : '',
-    name: String(name),
+    name: String(name ?? ''),
   };
   return { kind, id };
 }

@@ -78,6 +78,7 @@ describe('verbs', () => {
   test.each([
     ['text that is not YAML', 'a: [', 'BAD_REQUEST', /^error parsing manifest: line 1: /],
     ['an object of no kind', { metadata: { name: 'x' } }, 'BAD_REQUEST', /^Object 'Kind' is missing in /],
+    ['a null name', { ...pod, metadata: { name: null } }, 'INVALID', /^metadata.name: Required value/],
     ['an object without a name', { ...pod, metadata: {} }, 'INVALID', /^metadata.name: Required value/],
   ])('apply refuses %s without asking', async (_name, given, code, message) => {
     const rig = new ScriptedDoor();
