@@ -17,7 +17,8 @@ beforeAll(async () => {
   cluster = await startRealCluster({ runtime: 'containerd' });
 }, 120_000);
 afterAll(async () => {
-  if (cluster) await rm(path.join(cluster.directory, 'value'), { recursive: true, force: true });
+  for (const name of cluster ? ['value', '.kube'] : [])
+    await rm(path.join(cluster.directory, name), { recursive: true, force: true });
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 

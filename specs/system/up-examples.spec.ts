@@ -53,10 +53,10 @@ afterAll(async () => {
   expect(await cluster?.remove()).toEqual([]);
 }, 60_000);
 
-test('each example is tried here, but for nginx-pod, which the demo shows', () => {
+test('each example is tried here, except those that the demo and custom-kinds apply', () => {
   const manifests = readdirSync(FOLDER).filter((file) => file.endsWith('.yaml'));
   const names = manifests.map((file) => file.replace('.yaml', ''));
-  expect(names.sort()).toEqual([...Object.keys(EXAMPLES), 'nginx-pod'].sort());
+  expect(names.sort()).toEqual([...Object.keys(EXAMPLES), 'nginx-pod', 'widget-crd'].sort());
 });
 
 test.each(Object.entries(EXAMPLES))(
