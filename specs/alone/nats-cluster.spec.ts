@@ -120,7 +120,7 @@ test('a new bucket has a copy on each server; one that exists keeps what it has'
   await world.store.destroy('single');
   await expect(world.store.bucket('five', { replicas: 5 })).rejects.toMatchObject({
     code: 'SETUP',
-    message: expect.stringContaining('too few NATS servers for 5 copies'),
+    message: expect.stringContaining('too few NATS servers for 5 replicas'),
   });
 }, 60_000);
 
