@@ -45,8 +45,8 @@ export function keyOf(id: ActorId): string {
 
 /** The inverse of {@link keyOf}. */
 export function idOfKey(key: string): ActorId {
-  const [plural, namespace, name, ...more] = key.split('.');
-  if (!plural || !namespace || !name || more.length > 0) {
+  const [plural, namespace, name, more] = key.split('.');
+  if (!plural || !namespace || !name || more !== undefined) {
     throw new TroupeError('BAD_REQUEST', `"${key}" is not a valid object key`);
   }
   return { plural, namespace: fromToken(namespace), name: fromToken(name) };

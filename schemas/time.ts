@@ -1,8 +1,13 @@
 // Times as Kubernetes writes them, made from epoch milliseconds. Formatting only: what time it is, the Clock tells.
 
+/** Most calls in a row format the same second. */
+let last = { second: Number.NaN, text: '' };
+
 /** RFC 3339 in UTC with whole seconds, as in `creationTimestamp`. */
 export function timestamp(ms: number): string {
-  return `${new Date(ms).toISOString().slice(0, 19)}Z`;
+  const second = Math.floor(ms / 1_000);
+  if (second !== last.second) last = { second, text: `${new Date(ms).toISOString().slice(0, 19)}Z` };
+  return last.text;
 }
 
 /** RFC 3339 in UTC with milliseconds, as in facts. */

@@ -113,7 +113,7 @@ export class NodeTable implements Scene {
     const rules = this.placed.shared(wanted.rules);
     const boundAt = Number.POSITIVE_INFINITY;
     const own = { key, uid, namespace, labels, isEnding, priority, requests, rules, node };
-    const expected: Placed = { ...own, startTime: '', boundAt, standing: 'bound' };
+    const expected: Placed = { startTime: '', boundAt, standing: 'bound', ...own };
     this.expected.set(key, fence);
     this.placed.set(key, expected);
     return () => {
@@ -205,7 +205,7 @@ export class NodeTable implements Scene {
     const boundAt = isSame ? Math.min(before.boundAt, revision) : revision;
     const { value } = actor;
     const standing = value === 'bound' || value === 'yielding' ? value : 'settled';
-    return { ...placedOf(key, object, node, this.placed), boundAt, standing };
+    return Object.assign(placedOf(key, object, node, this.placed), { boundAt, standing } as const);
   }
 }
 

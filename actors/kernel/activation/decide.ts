@@ -170,7 +170,7 @@ function decideVerb(verb: Verb, mail: Mail, loaded: Loaded | undefined, context:
     outcome.event === 'object.created'
       ? begin(object, mail, context)
       : hear(object, outcome.event, loaded!.record, mail, context);
-  return { ...settled, headers, fact: settled.remove ? 'deleted' : FACTS[outcome.event] };
+  return { headers, ...settled, fact: settled.remove ? 'deleted' : FACTS[outcome.event] };
 }
 
 /** A held actor's machine cannot be trusted to end it, and only finalizers may keep an object from being deleted. */

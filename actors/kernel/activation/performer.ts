@@ -115,9 +115,9 @@ export class Performer {
       ask: (to, event, how) => this.options.asking.askBetween(id, to, event, { ...sender, ...how }),
       askNode: (node, verb, body, how) =>
         this.options.router.askNode(node, verb, body, {
+          epoch: epochOf(this.options.view, node),
           ...sender,
           ...how,
-          epoch: epochOf(this.options.view, node),
         }),
       note: (occurrence) => this.options.notes.note(involved(record), occurrence),
     };

@@ -82,7 +82,7 @@ export class Router {
         const timeout = String(Math.max(1, Math.round(leftMs)));
         const message = await bus.request(subject, data, {
           timeoutMs,
-          headers: { ...headers, [HEADER.timeout]: timeout },
+          headers: Object.assign({}, headers, { [HEADER.timeout]: timeout }),
         });
         const isAnswered = sender.isPatient || message.headers[HEADER.serviceErrorCode] !== '503';
         if (isAnswered || isLast()) return message;

@@ -87,7 +87,11 @@ export function decodeRecord(value: Uint8Array, key: string): ActorRecord {
 
 /** The machine's state as the machine knows it. */
 export function stateOf(record: ActorRecord): State {
-  return { value: record.actor.value, context: { ...record.actor.context, object: record.object } };
+  // On Node.js 20, a literal that starts with a spread and then adds a field is several times slower.
+  return {
+    value: record.actor.value,
+    context: Object.assign({}, record.actor.context, { object: record.object }),
+  };
 }
 
 /** The object as the API shows it: with the revision it was stored at. */

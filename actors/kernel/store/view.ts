@@ -271,8 +271,7 @@ export class View {
 
   private wake(): void {
     if (this.waiting.length === 0) return;
-    for (const waiter of [...this.waiting]) {
-      if (waiter.revision > this.latest) continue;
+    for (const waiter of this.waiting.filter(({ revision }) => revision <= this.latest)) {
       this.waiting.splice(this.waiting.indexOf(waiter), 1);
       waiter.wake();
     }

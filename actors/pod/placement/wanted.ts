@@ -44,7 +44,8 @@ export function wantedOf(pod: KubeObject): Wanted {
   const images = [...containers, ...initContainers].map(({ image }) => fullImageName(image ?? ''));
   const { nominatedNodeName } = (pod.status ?? {}) as { nominatedNodeName?: string };
   return {
-    ...owner,
+    namespace,
+    labels,
     uid,
     isEnding: deletionTimestamp !== undefined,
     priority: spec.priority ?? 0,
