@@ -1,0 +1,53 @@
+// `node setup/conda.mjs PROGRAM` prints the path of a program that specs or benchmarks need and Debian 12 lacks.
+// An environment variable such as HELM or KUBE_APISERVER selects your own. Otherwise micromamba installs it from
+// conda-forge into node_modules/.cache.
+import { spawnSync } from 'node:child_process';
+import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+
+const KUBERNETES = 'kubernetes-server=1.34';
+const PACKAGES = {
+  helm: 'kubernetes-helm=4',
+  traefik: 'traefik=3',
+  etcd: 'etcd=3',
+  'kube-apiserver': KUBERNETES,
+  'kube-scheduler': KUBERNETES,
+  'kube-controller-manager': KUBERNETES,
+};
+const TIMEOUT_MS = 600_000;
+
+function programPath(program) {
+  const variable = program.toUpperCase().replaceAll('-', '_');
+  if (process.env[variable]) return process.env[variable];
+  const spec = PACKAGES[program];
+  if (!spec) throw new Error(`unknown program "${program}": use one of ${Object.keys(PACKAGES).join(', ')}`);
+  const prefix = join(import.meta.dirname, '../node_modules/.cache/conda', spec.replace('=', '-'));
+  const failure = existsSync(prefix) ? undefined : install(spec, prefix);
+  if (failure) throw new Error(`micromamba cannot install ${spec} (${failure}); set ${variable} to your own`);
+  return join(prefix, 'bin', program);
+}
+
+/** Returns the reason for a failure. The prefix appears complete or not at all, also with concurrent callers. */
+function install(spec, prefix) {
+  const draft = `${prefix}.${process.pid}`;
+  mkdirSync(dirname(prefix), { recursive: true });
+  try {
+    const args = ['create', '--yes', '--quiet', '--prefix', draft, '--channel', 'conda-forge', spec];
+    const { error, status, stderr } = spawnSync('micromamba', args, {
+      encoding: 'utf8',
+      timeout: TIMEOUT_MS,
+    });
+    if (status !== 0) return error?.message ?? (stderr.trim() || `exit code ${status}`);
+    if (!existsSync(prefix)) renameSync(draft, prefix);
+    return undefined;
+  } finally {
+    rmSync(draft, { recursive: true, force: true });
+  }
+}
+
+try {
+  process.stdout.write(programPath(process.argv[2] ?? ''));
+} catch (error) {
+  process.stderr.write(`error: ${error.message}\n`);
+  process.exitCode = 1;
+}
