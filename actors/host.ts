@@ -3,6 +3,7 @@
 import { type ActorId, keyOf } from '../messaging/identity.ts';
 import { hasCode } from '../schemas/errors.ts';
 import type { KubeObject } from '../schemas/object.ts';
+import { RBAC_DEFINITIONS } from './access/roles.ts';
 import { CustomResourceDefinition } from './cluster/custom/actor.ts';
 import { type KindHosts, startKindHosts } from './cluster/custom/kind-hosts.ts';
 import { registerCustomKinds } from './cluster/custom/registration.ts';
@@ -78,6 +79,7 @@ function definitionsFor(
     VolumeSnapshot,
     VolumeSnapshotContent,
     VolumeSnapshotClass,
+    ...RBAC_DEFINITIONS,
     CustomResourceDefinition,
   ];
 }

@@ -8,6 +8,8 @@ export const HEADER = {
   id: 'Troupe-Id',
   /** Who sent it: `host/h1`, `node/n1`, `pods.default.web`. */
   from: 'Troupe-From',
+  /** From a gateway or host: the already authorized user that it writes for, as a JSON UserInfo. */
+  user: 'Troupe-User',
   /** The revision of the sender's record: a receiver refuses one lower than it has seen. */
   fence: 'Troupe-Fence',
   /** Between hosts and nodes: counts the machines that have held the node's name. */

@@ -1,5 +1,6 @@
 // The table of kinds, and finding a kind by the words users and objects have for it.
 
+import { RBAC_KINDS } from './access/rbac.ts';
 import { configMapKind } from './config-map.ts';
 import { definitionKind } from './custom/definition.ts';
 import { disruptionBudgetKind } from './disruption-budget.ts';
@@ -56,6 +57,7 @@ export const KINDS: readonly Kind[] = [
   snapshotKind,
   snapshotContentKind,
   snapshotClassKind,
+  ...RBAC_KINDS,
   definitionKind,
 ];
 

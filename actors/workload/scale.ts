@@ -37,7 +37,7 @@ export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router, 
   );
   const patch = { ...(uid && { metadata: { uid } }), ...change };
   const options = joinOptions(resourceVersion ? { resourceVersion } : {}, request.options ?? {});
-  const sender = { from: 'api', options, ...(request.id !== undefined && { id: request.id }) };
+  const sender = { from: 'api', options, id: request.id, user: request.user };
   const { value } = await router.ask(id, { type: 'object.patch', body: patch }, sender);
   return scaleOf(value as KubeObject, paths);
 };

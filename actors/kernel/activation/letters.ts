@@ -3,6 +3,7 @@
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError, decode, encode, HEADER, respondError } from '../../../messaging/envelope.ts';
 import type { Message, Trace } from '../../../messaging/ports.ts';
+import { userOf } from '../../../messaging/user-header.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { idOf, numberOf, optionsOf, senderOf } from '../api/requests.ts';
 import { DEADLINE, EFFECT_FAILED, WAKE } from './decide.ts';
@@ -24,6 +25,7 @@ export function mailOf(
     event: eventOf(message),
     id: idOf(headers) ?? newId(),
     from: senderOf(headers),
+    user: userOf(headers),
     fence: numberOf(headers[HEADER.fence]),
     untilMs: timeoutMs === undefined ? undefined : monotonicMs + timeoutMs,
     options: optionsOf(headers),

@@ -1,6 +1,7 @@
 // The messages waiting for one actor: first in, first out, bounded. A full mailbox refuses; it never grows.
 import type { AnyEventObject } from 'xstate';
 import type { Headers } from '../../../messaging/ports.ts';
+import type { UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
 /** What the sender is told, once, after the commit. */
@@ -13,6 +14,8 @@ export interface Mail {
   /** Identifies the message; a repetition carries the same. */
   readonly id: string;
   readonly from?: string;
+  /** The requesting user. Absent for controllers, nodes and unrestricted NATS clients. */
+  readonly user?: UserInfo;
   /** The sender's revision; one lower than seen from this sender is refused. */
   readonly fence?: number;
   /** The object it is about, of all that have had this name; for any when left out. */

@@ -14,7 +14,9 @@ import {
 } from '../../../messaging/envelope.ts';
 import type { Bucket, Headers, Message, Subscription } from '../../../messaging/ports.ts';
 import { type ApiAddress, parseApi } from '../../../messaging/subjects.ts';
+import { userOf } from '../../../messaging/user-header.ts';
 import { checkedOptions } from '../../../messaging/verb-options.ts';
+import type { UserInfo } from '../../../schemas/access/user.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import { DISCOVERY } from '../../../schemas/discovery.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -158,6 +160,7 @@ export class Door {
     const address = { ...given, plural: kind.plural };
     const options = apiOptionsOf(address.verb, message);
     const { node } = address;
+    const user = node === undefined ? userOf(message.headers) : undefined;
     const isPast = isPastRead(address.verb, options);
     if (node !== undefined) {
       const epoch = numberOf(message.headers[HEADER.epoch]);
@@ -206,8 +209,8 @@ export class Door {
       case 'usage':
         return usageReply(this.options.host, kind, address, options);
       default:
-        if (this.own.has(address.verb)) return this.performOwn(address, message, options);
-        await write(host, { kind, address, message, options });
+        if (this.own.has(address.verb)) return this.performOwn(address, message, options, user);
+        await write(host, { kind, address, message, options, user });
         return undefined;
     }
   }
@@ -246,13 +249,18 @@ export class Door {
   }
 
   /** A verb that only kinds have that say so. */
-  private async performOwn({ verb, ...id }: ApiAddress, message: Message, options: Options): Promise<Reply> {
+  private async performOwn(
+    { verb, ...id }: ApiAddress,
+    message: Message,
+    options: Options,
+    user?: UserInfo,
+  ): Promise<Reply> {
     const { host } = this.options;
     const perform = host.registry.get(id.plural)?.verbs?.[verb];
     if (!perform) throw new TroupeError('UNSUPPORTED', `${id.plural} do not support ${verb}`);
     const body = decode(message.data);
     checkDepth(body);
-    return { value: await perform(id, body, host, { id: idOf(message.headers), options }) };
+    return { value: await perform(id, body, host, { id: idOf(message.headers), options, user }) };
   }
 
   /** The node that runs the pod streams straight to whoever asked. */

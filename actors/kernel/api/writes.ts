@@ -6,6 +6,7 @@ import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { deleteOptionsOf } from '../../../messaging/verb-options.ts';
+import type { UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { inVersion } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
@@ -31,11 +32,12 @@ interface WriteRequest {
   readonly address: ApiAddress;
   readonly message: Message;
   readonly options: Options;
+  readonly user: UserInfo | undefined;
 }
 
 export async function write(
   host: VerbHost,
-  { kind: addressed, address, message, options }: WriteRequest,
+  { kind: addressed, address, message, options, user }: WriteRequest,
 ): Promise<void> {
   const definition = host.registry.get(address.plural);
   if (!definition) {
@@ -71,6 +73,7 @@ export async function write(
     {
       from: address.node === undefined ? 'api' : `node/${address.node}`,
       id,
+      user,
       options: { ...options, ...deletion, ...custom },
       withinMs: patienceOf(host, message),
     },

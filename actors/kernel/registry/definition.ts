@@ -93,7 +93,7 @@ export type OwnVerb = (
   id: ActorId,
   body: unknown,
   host: VerbHost,
-  request: Pick<Sender, 'id' | 'options'>,
+  request: Pick<Sender, 'id' | 'options' | 'user'>,
 ) => Promise<unknown>;
 
 /** Throws when a write exceeds a limit of the cluster. `before` is undefined for a new object. */

@@ -52,7 +52,8 @@ export class Mailroom {
       const { node, plural, namespace, name } = parseMail(message.subject);
       const id = { plural, namespace, name };
       const mail = mailOf(message, answer, newId, clock.monotonic());
-      const pass = () => deliver(id, node === undefined ? mail : { ...mail, from: `node/${node}` });
+      const pass = () =>
+        deliver(id, node === undefined ? mail : { ...mail, from: `node/${node}`, user: undefined });
       const epoch = numberOf(message.headers[HEADER.epoch]);
       const judged = node === undefined ? undefined : rules!.mayTell(node, id, mail.event, epoch);
       if (judged) judged.then(pass).catch(refuse);

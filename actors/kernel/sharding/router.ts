@@ -4,6 +4,8 @@ import { answerOf, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import type { Bus, Clock, Headers, Message } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
+import { userHeader } from '../../../messaging/user-header.ts';
+import type { UserInfo } from '../../../schemas/access/user.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { backOff, type KernelLimits } from '../limits.ts';
 
@@ -19,6 +21,7 @@ export interface RouterOptions {
 
 export interface Sender {
   readonly from: string;
+  readonly user?: UserInfo;
   readonly fence?: number;
   readonly id?: string;
   readonly options?: Readonly<Record<string, unknown>>;
@@ -69,6 +72,7 @@ export class Router {
     };
     if (sender.fence !== undefined) headers[HEADER.fence] = String(sender.fence);
     if (sender.epoch !== undefined) headers[HEADER.epoch] = String(sender.epoch);
+    if (sender.user) headers[HEADER.user] = userHeader(sender.user);
     if (sender.options) headers[HEADER.options] = JSON.stringify(sender.options);
     for (let attempt = 0; ; attempt += 1) {
       const pauseMs = backOff(attempt, FIRST_RETRY_MS, MOST_RETRY_MS);

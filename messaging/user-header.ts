@@ -1,0 +1,27 @@
+// The header `Troupe-User`: on whose behalf a trusted sender writes. Hosts read it only on subjects that require
+// unrestricted credentials.
+import type { UserInfo } from '../schemas/access/user.ts';
+import { TroupeError } from '../schemas/errors.ts';
+import { HEADER } from './envelope.ts';
+import type { Headers } from './ports.ts';
+
+/** JSON in ASCII, because NATS clients disagree on the encoding of headers. */
+export function userHeader(user: UserInfo): string {
+  return JSON.stringify(user).replace(
+    /[^ -~]/g,
+    (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
+
+/** Errors: `BAD_REQUEST`. */
+export function userOf(headers: Headers): UserInfo | undefined {
+  const text = headers[HEADER.user];
+  if (text === undefined) return undefined;
+  try {
+    const user = JSON.parse(text) as UserInfo;
+    if ([user.username, ...user.groups.values()].every((name) => typeof name === 'string')) return user;
+  } catch {
+    // Reported below.
+  }
+  throw new TroupeError('BAD_REQUEST', `header ${HEADER.user} must be JSON with "username" and "groups"`);
+}

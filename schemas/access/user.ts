@@ -1,0 +1,35 @@
+// The identity behind a request, and the users and groups that Kubernetes gives a meaning.
+
+/** Kubernetes' `authentication.k8s.io/v1` UserInfo. */
+export interface UserInfo {
+  readonly username: string;
+  readonly uid?: string;
+  readonly groups: readonly string[];
+  readonly extra?: Readonly<Record<string, readonly string[]>>;
+}
+
+/** Members of this group bypass authorization. */
+export const ADMINISTRATORS = 'system:masters';
+export const AUTHENTICATED = 'system:authenticated';
+export const UNAUTHENTICATED = 'system:unauthenticated';
+export const ANONYMOUS = 'system:anonymous';
+
+/** The user of a request that arrives with unrestricted NATS credentials and names no other. */
+export const ADMINISTRATOR: UserInfo = { username: 'admin', groups: [ADMINISTRATORS, AUTHENTICATED] };
+
+export function isAdministrator({ groups }: UserInfo): boolean {
+  return groups.includes(ADMINISTRATORS);
+}
+
+export function serviceAccountUser(namespace: string, name: string): UserInfo {
+  return {
+    username: `system:serviceaccount:${namespace}:${name}`,
+    groups: ['system:serviceaccounts', `system:serviceaccounts:${namespace}`, AUTHENTICATED],
+  };
+}
+
+/** The ServiceAccount that a username stands for, if any. */
+export function serviceAccountOf(username: string): { namespace: string; name: string } | undefined {
+  const [, namespace, name] = /^system:serviceaccount:([a-z0-9-]+):([a-z0-9.-]+)$/.exec(username) ?? [];
+  return namespace && name ? { namespace, name } : undefined;
+}
