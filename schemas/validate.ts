@@ -32,6 +32,21 @@ export function validate(
   value: unknown,
   options: { strict: boolean; kind?: Kind },
 ): E.Either<TroupeError, Validated> {
+  const decoded = decodeObject(value, options);
+  return E.isLeft(decoded) ? decoded : checkDecoded(decoded.right);
+}
+
+export interface Decoded {
+  readonly object: KubeObject;
+  readonly kind: Kind;
+  readonly findings: Findings;
+}
+
+/** The first half of {@link validate}: types and defaults. Mutating admission runs between the halves. */
+export function decodeObject(
+  value: unknown,
+  options: { strict: boolean; kind?: Kind },
+): E.Either<TroupeError, Decoded> {
   const found = kindFor(value, options.kind);
   if (found instanceof TroupeError) return E.left(found);
   if (isTooDeep(value)) {
@@ -43,6 +58,15 @@ export function validate(
   if (options.strict && findings.unknown.length > 0) return E.left(unknownFields(found, object, findings));
   if (found.namespaced && !object.metadata.namespace) object.metadata.namespace = 'default';
   const complete: KubeObject = found.defaults?.(object) ?? object;
+  return E.right({ object: complete, kind: found, findings });
+}
+
+/** The second half of {@link validate}: the rules. */
+export function checkDecoded({
+  object: complete,
+  kind: found,
+  findings,
+}: Decoded): E.Either<TroupeError, Validated> {
   checkMetadata(complete, found, findings);
   found.rules?.(complete, findings);
   if (!findings.clean) return E.left(invalid(found, nameOf(complete), findings.inOrder()));

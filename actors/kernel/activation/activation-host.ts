@@ -1,13 +1,13 @@
 // What an activation needs of the host it lives on: the store, who owns what, and ears for what has happened.
 
 import type { ActorId } from '../../../messaging/identity.ts';
-import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
+import type { AdmissionHost } from '../admission/plugin.ts';
 import type { SharedRule } from '../dispatch/observation.ts';
 import type { KernelLimits } from '../limits.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
+import type { Registry } from '../registry/registry.ts';
 import type { ActorRecord } from '../store/record.ts';
-import type { View } from '../store/view.ts';
 import type { Mail } from './mailbox.ts';
 import type { Effect } from './step.ts';
 
@@ -20,10 +20,8 @@ export interface ActiveActor {
   begin(): () => void;
 }
 
-export interface ActivationHost {
-  readonly world: World;
-  readonly bucket: Bucket;
-  readonly view: View;
+export interface ActivationHost extends AdmissionHost {
+  readonly registry: Registry;
   readonly sharedRule: SharedRule | undefined;
   readonly limits: KernelLimits;
   /** False once the host has given up the actor's shard. */

@@ -24,17 +24,17 @@
 import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { admit } from '../admission/pipeline.ts';
 import { checkObjectSize } from '../api/sizes.ts';
+import type { VerbOutcome } from '../api/verbs.ts';
 import { RECONCILE } from '../dispatch/observation.ts';
 import { Reconciler } from '../dispatch/reconciler.ts';
 import { withFacts } from '../events/fact-outbox.ts';
-import { admissionOf } from '../registry/admission.ts';
 import { type ActorDefinition, type ActorLimits, tellable } from '../registry/definition.ts';
 import { type ActorRecord, present, stateOf } from '../store/record.ts';
 import type { ActivationHost } from './activation-host.ts';
 import { checkFormer, isPartOf } from './carried-out.ts';
-import { claimedFor } from './claims.ts';
-import { announcement, DEADLINE, type Decision, decide, type Given, type Loaded } from './decide.ts';
+import { announcement, DEADLINE, type Decision, decide, decideVerb, isVerb, type Loaded } from './decide.ts';
 import { Fences } from './fences.ts';
 import { HeldRecord } from './held-record.ts';
 import { type Mail, Mailbox } from './mailbox.ts';
@@ -170,12 +170,11 @@ export class Activation {
           this.reconciler ??= new Reconciler(this, this.host);
           mail = this.reconciler.observe(mail, held.now, this.host.world.clock.now());
         }
-        const admitted = held.now ? undefined : await admissionOf(this.definition, mail, this.host);
-        decision = this.decide(mail, { admitted });
-        if (decision.object)
-          this.definition.checkLimits?.(held.now?.record.object, decision.object, this.host);
-        const claimed = await claimedFor(this, mail, decision, held.now, this.host);
-        if (claimed) decision = this.decide(mail, { admitted, claimed }, decision);
+        decision = isVerb(mail.event)
+          ? await admit(this, mail, held.now, this.host, (outcome, dryRun) =>
+              this.decide(mail, outcome, dryRun),
+            )
+          : this.decide(mail);
       } catch (error) {
         if (presumed) held.forget();
         if (error instanceof TroupeError) throw error;
@@ -192,6 +191,8 @@ export class Activation {
         return this.follow(mail, decision, await this.commit(decision));
       } catch (error) {
         held.forget();
+        for (const listener of decision.afterCommit ?? [])
+          listener(hasCode(error, 'UNSURE') ? 'unsure' : undefined);
         // One that is gone when it is read again was deleted by this request, or by another at that moment.
         if (mail.event.type === 'object.delete' && hasCode(error, 'UNSURE')) removing = decision;
         isUnsure ||= hasCode(error, 'UNSURE');
@@ -221,19 +222,14 @@ export class Activation {
     }
   }
 
-  /** `former`: decided without what has been claimed since, for an object with the same uid. */
-  private decide(mail: Mail, given: Given, former?: Decision): Decision {
-    const { bus, clock, random } = this.host.world;
-    const { id, definition, stepper } = this;
-    const newUid = () => former?.record?.object.metadata.uid ?? random.uuid();
-    const decision = decide(mail, this.held.now, {
-      id,
-      definition,
-      stepper,
-      ...given,
-      newUid,
-      nowMs: clock.now(),
-    });
+  /** `outcome`: for a write verb, what admission made of it. */
+  private decide(mail: Mail, outcome?: VerbOutcome, dryRun = false): Decision {
+    const { bus, clock } = this.host.world;
+    const { id, definition, stepper, held } = this;
+    const context = { id, definition, stepper, nowMs: clock.now() };
+    const decision = outcome
+      ? decideVerb(outcome, dryRun, mail, held.now, context)
+      : decide(mail, held.now, context);
     if (decision.object && mail.event.type !== 'object.delete') {
       checkObjectSize(id, this.held.now?.record.object, decision.object, bus.maxPayloadBytes);
     }
@@ -270,6 +266,7 @@ export class Activation {
     this.held.follow(decision.remove ? undefined : record, revision);
     if (decision.remove) this.fences.clear();
     this.host.committed(this, this.held.now?.record, revision);
+    if (decision.afterCommit) for (const listener of decision.afterCommit) listener(revision);
     this.answer(mail, decision, revision);
     // Both come after the commit. The sender waits and the world does not, so the answer leaves first; the
     // effects follow in the same turn, before the next message is looked at.

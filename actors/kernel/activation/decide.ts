@@ -3,19 +3,16 @@
 // lets the machine's own exceptions through for supervision.
 
 import type { AnyEventObject } from 'xstate';
-import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
+import { HEADER } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Headers } from '../../../messaging/ports.ts';
-import { deleteOptionsOf, isDryRun } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { inVersion } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { timestamp } from '../../../schemas/time.ts';
-import { VERBS, type Verb, type VerbRequest } from '../api/verb-request.ts';
-import { notFound, performVerb, type VerbOutcome } from '../api/verbs.ts';
+import type { CommitListener } from '../admission/plugin.ts';
+import { VERBS, type Verb } from '../api/verb-request.ts';
+import { notFound, type VerbOutcome } from '../api/verbs.ts';
 import { RECONCILE } from '../dispatch/observation.ts';
-import type { Admitted } from '../registry/admission.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { type ActorRecord, type ActorState, fencesAfter, requestsAfter, stateOf } from '../store/record.ts';
 import { deadlinesHere, isAhead } from '../timers/set-clocks.ts';
@@ -37,24 +34,16 @@ export interface Decision {
   readonly object: KubeObject | undefined;
   readonly value: unknown;
   readonly headers?: Headers;
+  readonly afterCommit?: readonly CommitListener[];
   /** What the kernel itself announces: what the API did to the object. */
   readonly fact?: 'created' | 'changed' | 'deleting' | 'deleted';
 }
 
-/** What was found out for a message before it is decided on. */
-export interface Given {
-  /** Fields that other objects give a new one. */
-  readonly admitted?: Admitted;
-  /** Fields that say what was claimed for the object. */
-  readonly claimed?: Admitted;
-}
-
-export interface DecideContext extends Given {
+export interface DecideContext {
   readonly id: ActorId;
   readonly definition: ActorDefinition;
   readonly stepper: Stepper;
   readonly nowMs: number;
-  readonly newUid: () => string;
 }
 
 /** The event that makes a sleeping actor ask again for what its state wants. */
@@ -91,9 +80,12 @@ export function isVerb(event: AnyEventObject): boolean {
   return VERB_EVENTS.has(event.type);
 }
 
+export function verbOf(event: AnyEventObject): Verb | undefined {
+  return VERB_EVENTS.get(event.type);
+}
+
+/** Decides on any message but a write verb. */
 export function decide(mail: Mail, loaded: Loaded | undefined, context: DecideContext): Decision {
-  const verb = VERB_EVENTS.get(mail.event.type);
-  if (verb) return decideVerb(verb, mail, loaded, context);
   if (mail.event.type === RECONCILE) return nothing(undefined);
   if (!loaded) {
     const { absent } = context.definition;
@@ -148,21 +140,20 @@ function nothing(value: unknown): Decision {
   return { record: undefined, remove: false, effects: [], object: undefined, value };
 }
 
-function decideVerb(verb: Verb, mail: Mail, loaded: Loaded | undefined, context: DecideContext): Decision {
-  if (verb === 'create' && loaded?.record.actor.createdBy === mail.id) {
-    return { ...nothing(undefined), object: loaded.record.object };
-  }
-  const dryRun = isDryRun(verb === 'delete' ? deleteOptionsOf(mail.event.body, mail.options) : mail.options);
-  const outcome = outcomeOf(verb, mail, loaded, context);
+/** Decides on a write verb that has passed admission. */
+export function decideVerb(
+  outcome: VerbOutcome,
+  dryRun: boolean,
+  mail: Mail,
+  loaded: Loaded | undefined,
+  context: DecideContext,
+): Decision {
   const headers: Record<string, string> = { [HEADER.result]: outcome.result };
   if (outcome.warnings.length > 0) headers[HEADER.warning] = JSON.stringify(fewOf(outcome.warnings));
-  const { claimed } = context;
-  const object = claimed
-    ? { ...outcome.object, spec: { ...outcome.object.spec, ...claimed } }
-    : outcome.object;
+  const { object } = outcome;
   if (dryRun) return { ...nothing(undefined), object, headers };
   const isEnding = object.metadata.deletionTimestamp !== undefined;
-  if (loaded?.record.actor.quarantine && isEnding && (verb === 'delete' || outcome.event)) {
+  if (loaded?.record.actor.quarantine && isEnding && (mail.event.type === 'object.delete' || outcome.event)) {
     return { ...end(object, loaded.record, mail), headers };
   }
   if (outcome.event === undefined) return { ...nothing(undefined), object, headers };
@@ -179,29 +170,6 @@ function end(object: KubeObject, before: ActorRecord, mail: Mail): Decision {
   const actor = { ...before.actor, applied: mail.id, ...remembered(before.actor, mail) };
   const fact = remove ? 'deleted' : 'deleting';
   return { ...nothing(undefined), record: { object, actor }, remove, object, fact };
-}
-
-/** What a request does to the object. A request that trips it is refused: only the machine's faults are the actor's. */
-function outcomeOf(verb: Verb, mail: Mail, loaded: Loaded | undefined, context: DecideContext): VerbOutcome {
-  const stored = context.definition.kind;
-  const kind = stored.versions?.find(({ apiVersion }) => apiVersion === mail.options?.version) ?? stored;
-  try {
-    const outcome = performVerb(
-      { verb, body: mail.event.body, options: (mail.options ?? {}) as VerbRequest['options'] },
-      {
-        id: context.id,
-        definition: kind === stored ? context.definition : { ...context.definition, kind },
-        current: loaded && { object: inVersion(loaded.record.object, kind), revision: loaded.revision },
-        now: timestamp(context.nowMs),
-        nowMs: context.nowMs,
-        uid: loaded ? '' : context.newUid(),
-        admitted: context.admitted,
-      },
-    );
-    return { ...outcome, object: inVersion(outcome.object, stored) };
-  } catch (error) {
-    throw asTroupeError(error);
-  }
 }
 
 /** As many warnings as a header should carry. */

@@ -11,11 +11,11 @@ import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { isTooDeep, MAX_DEPTH } from '../../../schemas/validate.ts';
-import { type Admitted, keepAdmitted } from '../registry/admission.ts';
+import { keepAdmitted } from '../registry/admission.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { applyDocument, withLastApplied } from './merge.ts';
 import { applyAsOwner, checkManager, noteUpdate, UNKNOWN_MANAGER } from './ownership/apply.ts';
-import { check, checkChanged } from './validation.ts';
+import { type Admitting, check, checkChanged } from './validation.ts';
 import type { Verb, VerbRequest } from './verb-request.ts';
 
 export interface VerbContext {
@@ -28,8 +28,6 @@ export interface VerbContext {
   /** Epoch milliseconds of `now`. */
   readonly nowMs: number;
   readonly uid: string;
-  /** Fields of its spec that other objects give a new one. */
-  readonly admitted?: Admitted;
 }
 
 export interface VerbOutcome {
@@ -52,14 +50,18 @@ const MAX_GRACE = 2 ** 31 - 1;
 /** Fields of metadata that only Troupe writes. */
 const OWN_METADATA = ['uid', 'creationTimestamp', 'generation', 'deletionTimestamp'] as const;
 
-export function performVerb(request: VerbRequest, context: VerbContext): VerbOutcome {
+/** Yields the object exactly once, for mutating admission, and continues with the object that it is sent. */
+export function* performVerb(request: VerbRequest, context: VerbContext): Admitting<VerbOutcome> {
   const { verb, body } = request;
   checkDepth(body);
   const { subresource } = request.options;
   if (subresource !== undefined && (subresource !== 'status' || verb !== 'patch')) {
     throw new TroupeError('UNSUPPORTED', `${verb} of the subresource ${JSON.stringify(subresource)}`);
   }
-  if (verb === 'delete') return remove(deleteOptionsOf(body, request.options), context);
+  if (verb === 'delete') {
+    yield existing(context).object;
+    return remove(deleteOptionsOf(body, request.options), context);
+  }
   if (verb === 'patch') {
     const current = existing(context);
     if (typeof body !== 'object' || body === null || Array.isArray(body)) {
@@ -68,29 +70,33 @@ export function performVerb(request: VerbRequest, context: VerbContext): VerbOut
     checkUid((body as Partial<KubeObject>).metadata?.uid, current.object);
     checkRevision(request.options.resourceVersion, context);
     checkRevision((body as Partial<KubeObject>).metadata?.resourceVersion, context);
-    if (subresource) return changeStatus(body as Partial<KubeObject>, request, context);
-    return change(mergePatch(current.object, body) as KubeObject, request, context);
+    if (subresource) return yield* changeStatus(body as Partial<KubeObject>, request, context);
+    return yield* change(mergePatch(current.object, body) as KubeObject, request, context);
   }
   const document = documentOf(body, context);
   checkRevision(request.options.resourceVersion, context);
-  if (verb === 'apply' && request.options.serverSide) return applyOwned(document, request, context);
+  if (verb === 'apply' && request.options.serverSide) return yield* applyOwned(document, request, context);
   if (verb === 'create' || (verb === 'apply' && !context.current))
-    return create(verb, document, request, context);
+    return yield* create(verb, document, request, context);
   if (verb === 'replace') {
     const current = existing(context);
     checkUid(document.metadata.uid, current.object);
     checkRevision(document.metadata.resourceVersion, context);
-    return change({ ...document, status: statusAfter(document, context) }, request, context);
+    return yield* change({ ...document, status: statusAfter(document, context) }, request, context);
   }
   const current = existing(context);
   checkUid(document.metadata.uid, current.object);
   checkRevision(document.metadata.resourceVersion, context);
   const own = stripOwn(document);
-  return change(applyDocument(current.object, own, notedOf(own, context)), request, context);
+  return yield* change(applyDocument(current.object, own, notedOf(own, context)), request, context);
 }
 
 /** Server-side apply. The revision in the document, if there is one, must be the object's. */
-function applyOwned(document: KubeObject, request: VerbRequest, context: VerbContext): VerbOutcome {
+function* applyOwned(
+  document: KubeObject,
+  request: VerbRequest,
+  context: VerbContext,
+): Admitting<VerbOutcome> {
   const { current, now, definition } = context;
   if (current) checkUid(document.metadata.uid, current.object);
   checkRevision(document.metadata.resourceVersion, context);
@@ -98,7 +104,9 @@ function applyOwned(document: KubeObject, request: VerbRequest, context: VerbCon
   checkManager(manager);
   const applying = { kind: definition.kind, manager, force, now };
   const wanted = applyAsOwner(current?.object, stripOwn(document), applying);
-  return current ? change(wanted, request, context) : create('create', wanted, request, context);
+  return current
+    ? yield* change(wanted, request, context)
+    : yield* create('create', wanted, request, context);
 }
 
 /** What `apply` notes on the object: of a Secret its keys alone. */
@@ -106,7 +114,12 @@ function notedOf(document: KubeObject, { definition: { kind } }: VerbContext): K
   return kind.redact?.(document) ?? document;
 }
 
-function create(verb: Verb, document: KubeObject, request: VerbRequest, context: VerbContext): VerbOutcome {
+function* create(
+  verb: Verb,
+  document: KubeObject,
+  request: VerbRequest,
+  context: VerbContext,
+): Admitting<VerbOutcome> {
   if (context.current) {
     const { plural, name } = context.id;
     throw new TroupeError('ALREADY_EXISTS', `${fromToken(plural)} "${name}" already exists`, {
@@ -116,9 +129,12 @@ function create(verb: Verb, document: KubeObject, request: VerbRequest, context:
   if (document.metadata.resourceVersion) {
     throw new TroupeError('BAD_REQUEST', 'resourceVersion should not be set on objects to be created');
   }
-  const { object, warnings } = check(stripOwn(document), request, context.definition.kind);
+  const { object, warnings } = yield* check(stripOwn(document), request, context.definition.kind);
   if ((object.metadata.namespace ?? '') !== context.id.namespace) {
     throw new TroupeError('BAD_REQUEST', 'an empty namespace may not be set during creation');
+  }
+  if (object.metadata.name !== context.id.name) {
+    throw new TroupeError('BAD_REQUEST', 'admission cannot change the name of an object');
   }
   const metadata: ObjectMeta = {
     ...object.metadata,
@@ -126,14 +142,12 @@ function create(verb: Verb, document: KubeObject, request: VerbRequest, context:
     creationTimestamp: context.now,
     generation: 1,
   };
-  const { admitted } = context;
-  const whole = admitted ? { ...object, spec: { ...object.spec, ...admitted } } : object;
-  const fresh = { ...whole, metadata, status: statusAfter(whole, context) };
+  const fresh = { ...object, metadata, status: statusAfter(object, context) };
   const stored = verb === 'apply' ? withLastApplied(fresh, notedOf(stripOwn(document), context)) : fresh;
   return { object: stored, event: 'object.created', result: 'created', warnings };
 }
 
-function change(wanted: KubeObject, request: VerbRequest, context: VerbContext): VerbOutcome {
+function* change(wanted: KubeObject, request: VerbRequest, context: VerbContext): Admitting<VerbOutcome> {
   const before = existing(context).object;
   const { admission, carry } = context.definition;
   const kept = keepAdmitted(admission, before, keepOwn(wanted, before));
@@ -141,7 +155,7 @@ function change(wanted: KubeObject, request: VerbRequest, context: VerbContext):
   if (keep.kind !== before.kind || keep.apiVersion !== before.apiVersion) {
     throw new TroupeError('BAD_REQUEST', 'the kind and apiVersion of an object cannot be changed');
   }
-  const checked = checkChanged(keep, before, request, context.definition.kind);
+  const checked = yield* checkChanged(keep, before, request, context.definition.kind);
   const own = {
     ...checked.object,
     metadata: keepOwn(checked.object, before).metadata,
@@ -166,17 +180,17 @@ function change(wanted: KubeObject, request: VerbRequest, context: VerbContext):
 }
 
 /** Only the status of what is given counts, and the kind says which part of it users may write. */
-function changeStatus(
+function* changeStatus(
   patch: Partial<KubeObject>,
   request: VerbRequest,
   { definition, id, ...context }: VerbContext,
-): VerbOutcome {
+): Admitting<VerbOutcome> {
   const before = existing({ definition, id, ...context }).object;
   if (!definition.checkStatus || definition.kind.status === 'inline') {
     throw new TroupeError('UNSUPPORTED', `the status of ${id.plural} cannot be changed by users`);
   }
   const wanted = mergePatch(before, { status: patch.status ?? {} }) as KubeObject;
-  const { object: checked, warnings } = checkChanged(wanted, before, request, definition.kind);
+  const { object: checked, warnings } = yield* checkChanged(wanted, before, request, definition.kind);
   const object = { ...before, status: checked.status };
   definition.checkStatus(before, object);
   const isSame = sameJson(object.status, before.status);

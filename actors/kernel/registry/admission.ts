@@ -1,12 +1,11 @@
-// What other objects say about one that is about to be made: fields that its kind fills in by them, before it
-// is stored for the first time. Asked where the actor is, so that it holds for every way in which an object
-// comes to be.
+// The hooks with which a kind fills in the spec of its own objects: from other objects, or by claiming a resource.
 
-import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
+import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { Mail } from '../activation/mailbox.ts';
-import { decodeRecord } from '../store/record.ts';
+import { findObject } from '../admission/helpers.ts';
+import type { AdmissionPlugin } from '../admission/plugin.ts';
 import type { View } from '../store/view.ts';
 
 /** Other objects, for reading. */
@@ -28,25 +27,22 @@ export interface Admission {
   readonly fields: readonly string[];
 }
 
-/** The fields for the object that this message makes; undefined when there is nothing to ask. */
-export async function admissionOf(
-  { admission }: { readonly admission?: Admission },
-  { event }: Mail,
-  { view, bucket }: { readonly view: View; readonly bucket: Bucket },
-): Promise<Admitted | undefined> {
-  if (!admission || (event.type !== 'object.create' && event.type !== 'object.apply')) return undefined;
-  return admission.admit(event.body, {
-    async find(id) {
-      const key = keyOf(id);
-      const seen = view.get(key);
-      if (seen) return seen.record.object;
-      const entry = await bucket.get(key);
-      return entry?.operation === 'put' ? decodeRecord(entry.value, key).object : undefined;
+/** The mutating plugin that a definition's `admission` stands for. */
+export function pluginOf({ kind, plural }: Kind, admission: Admission): AdmissionPlugin {
+  return {
+    name: kind,
+    kinds: [plural],
+    operations: ['CREATE'],
+    async mutate({ body, object }, host) {
+      const fields = await admission.admit(body, {
+        find: (id) => findObject(host, id),
+        *all(plural) {
+          for (const { record } of host.view.all(plural)) yield record.object;
+        },
+      });
+      object.spec = Object.assign({}, object.spec, fields);
     },
-    *all(plural) {
-      for (const { record } of view.all(plural)) yield record.object;
-    },
-  });
+  };
 }
 
 /** A change that leaves out what was filled in keeps it. */
@@ -75,6 +71,7 @@ export interface Claiming {
 
 /**
  * Claims what the object needs and resolves to the fields of its spec that say so; undefined when it needs nothing.
- * Safe to repeat. Throws INVALID when it asks for what another has, INTERNAL when nothing is left.
+ * Safe to repeat. Throws INVALID when it asks for what another has, INTERNAL when nothing is left. A claim
+ * whose write is never committed names its object, and is freed later.
  */
 export type Claim = (claiming: Claiming) => Promise<Admitted | undefined>;

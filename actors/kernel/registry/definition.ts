@@ -9,6 +9,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { CheckStep, State } from '../activation/step.ts';
+import type { AdmissionPlugin } from '../admission/plugin.ts';
 import type { Observe } from '../dispatch/observation.ts';
 import type { Owns, Watch } from '../dispatch/watch.ts';
 import type { KernelLimits } from '../limits.ts';
@@ -143,7 +144,9 @@ export interface ActorDefinition {
    */
   readonly checkStatus?: (before: KubeObject, after: KubeObject) => void;
   readonly checkLimits?: CheckLimits;
-  /** Admission control for new objects of this kind, based on other objects. */
+  /** Admission plugins, for writes of this kind or of any other. */
+  readonly plugins?: readonly AdmissionPlugin[];
+  /** Shorthand for a plugin that fills in spec fields of this kind's new objects. Updates keep those fields. */
   readonly admission?: Admission;
   /** Carries over or drops fields of the stored object before an update is validated. */
   readonly carry?: (before: KubeObject, wanted: KubeObject) => KubeObject;

@@ -2,10 +2,13 @@
 // removed while the host runs.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { chainOf } from '../admission/chain.ts';
+import type { AdmissionPlugin, Operation } from '../admission/plugin.ts';
 import type { ActorDefinition } from './definition.ts';
 
 export class Registry {
   private readonly definitions = new Map<string, ActorDefinition>();
+  private readonly chains = new Map<string, readonly AdmissionPlugin[]>();
   private readonly listeners = new Set<(plural: string) => void>();
 
   /** Errors: `CONFLICT` when two different kinds have the same plural. */
@@ -29,6 +32,13 @@ export class Registry {
     return undefined;
   }
 
+  /** The admission plugins of all kinds that apply to an operation on one kind, in order. */
+  pluginsFor(plural: string, operation: Operation): readonly AdmissionPlugin[] {
+    const key = `${operation} ${plural}`;
+    if (!this.chains.has(key)) this.chains.set(key, chainOf(this.all, plural, operation));
+    return this.chains.get(key)!;
+  }
+
   /** Adds a kind or replaces its definition. Errors: `CONFLICT` when another kind has its plural. */
   set(definition: ActorDefinition): void {
     const { plural, kind } = definition.kind;
@@ -37,10 +47,12 @@ export class Registry {
       throw new TroupeError('CONFLICT', `the kinds ${other} and ${kind} both have the plural "${plural}"`);
     }
     this.definitions.set(plural, definition);
+    this.chains.clear();
     for (const listener of this.listeners) listener(plural);
   }
 
   delete(plural: string): void {
+    this.chains.clear();
     if (this.definitions.delete(plural)) for (const listener of this.listeners) listener(plural);
   }
 

@@ -1,0 +1,21 @@
+// Helpers for admission plugins.
+import { type ActorId, fromToken, keyOf } from '../../../messaging/identity.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { readKept } from '../store/kept.ts';
+import type { AdmissionHost } from './plugin.ts';
+
+/** Reads the view first and then the store, because the object may have been created a moment ago. */
+export async function findObject(
+  { view, bucket }: Pick<AdmissionHost, 'view' | 'bucket'>,
+  id: ActorId,
+): Promise<KubeObject | undefined> {
+  return (view.get(keyOf(id)) ?? (await readKept(bucket, id)))?.record.object;
+}
+
+/** `pods "web" is forbidden: <reason>`. */
+export function forbidden({ plural, name }: ActorId, reason: string): TroupeError {
+  return new TroupeError('FORBIDDEN', `${fromToken(plural)} "${name}" is forbidden: ${reason}`, {
+    details: { name, kind: plural },
+  });
+}

@@ -1,0 +1,72 @@
+// Admission plugins: what a kind's definition contributes to the writes of any kind.
+import type { ActorId } from '../../../messaging/identity.ts';
+import type { Bucket, World } from '../../../messaging/ports.ts';
+import type { UserInfo } from '../../../schemas/access/user.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { Router } from '../sharding/router.ts';
+import type { View } from '../store/view.ts';
+
+export type Operation = 'CREATE' | 'UPDATE' | 'DELETE' | 'CONNECT';
+
+/** What a plugin can use of the host that admits the request. */
+export interface AdmissionHost {
+  readonly world: World;
+  readonly view: View;
+  readonly bucket: Bucket;
+  /** Do not ask the actor that is being written: its mailbox waits for the plugin. */
+  readonly router: Router;
+}
+
+export interface AdmissionRequest<T = KubeObject<any, any>> {
+  readonly id: ActorId;
+  /** In the version of the request. */
+  readonly kind: Kind;
+  readonly operation: Operation;
+  readonly subresource: string | undefined;
+  /** Decoded, with defaults. A new object has its uid after `mutate`. For DELETE, the stored object. */
+  readonly object: T;
+  /** Undefined for CREATE. */
+  readonly oldObject: T | undefined;
+  /** The revision of `oldObject`. */
+  readonly revision: number | undefined;
+  /** Undefined for the administrator and for controllers. */
+  readonly user: UserInfo | undefined;
+  /** `api`, `host`, `node/NAME`, or the actor that sent the request. */
+  readonly from: string | undefined;
+  /** The same for every retry of one request. */
+  readonly requestId: string;
+  /** The body as it was sent, unvalidated. */
+  readonly body: unknown;
+  readonly options: Readonly<Record<string, unknown>>;
+  readonly dryRun: boolean;
+  /** Adds a warning to the response. */
+  warn(text: string): void;
+  /** For `reserve`: calls `listener`, which must not throw, with the result of this attempt to commit. */
+  afterCommit(listener: CommitListener): void;
+}
+
+/** The new revision; undefined if nothing was stored; `unsure` if the store's reply was lost. */
+export type CommitListener = (result: number | undefined | 'unsure') => void;
+
+/**
+ * A hook denies a request by throwing a TroupeError. It may be asynchronous, and it runs again when a commit is retried.
+ */
+export interface AdmissionPlugin<T = any> {
+  readonly name: string;
+  /** Plurals of the kinds that it admits. Default: all. */
+  readonly kinds?: readonly string[];
+  /** Default: CREATE and UPDATE, which includes updates of subresources. */
+  readonly operations?: readonly Operation[];
+  /** Lower runs first in each phase. Default 0; webhooks have 100. */
+  readonly order?: number;
+  /**
+   * Runs before the object is validated. Either changes `request.object` in place, keeping it well-typed and
+   * defaulted, or returns an object, which is decoded and defaulted again. Must change nothing for DELETE.
+   */
+  mutate?(request: AdmissionRequest<T>, host: AdmissionHost): unknown;
+  /** Runs on the valid, final object. */
+  validate?(request: AdmissionRequest<T>, host: AdmissionHost): void | Promise<void>;
+  /** The last step before the commit, which can still fail. Also runs for a dry run, but not for a no-op. */
+  reserve?(request: AdmissionRequest<T>, host: AdmissionHost): void | Promise<void>;
+}
