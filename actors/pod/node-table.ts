@@ -1,5 +1,6 @@
 // What a host knows of the nodes and of the pods on them, for placement: kept up to date by the view, never
 // listed. It may be a little behind; the node's own answer to an offer corrects it.
+
 import { hashOf, idOfKey, keyOf } from '../../messaging/identity.ts';
 import type { NodeCondition } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -10,10 +11,12 @@ import type { ActorRecord } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
 import { type StorageTable, storageTableOf, type User } from '../volume/table.ts';
+import { replicaOwnerOf } from './placement/default-spread.ts';
 import { PlacedPods } from './placement/placed-pods.ts';
 import type { PodSet } from './placement/pod-set.ts';
 import { rulesOf } from './placement/rules.ts';
 import type { Candidate, Labels, Nominated, Placed, RuledPods, Scene } from './placement/scene.ts';
+import { ServiceSelectors } from './placement/service-selectors.ts';
 import { effectiveTaints, keepsAway, type Taint } from './placement/taints.ts';
 import type { Wanted } from './placement/wanted.ts';
 import { requestsOf } from './requests.ts';
@@ -32,7 +35,7 @@ export function nodeTableOf(view: View): NodeTable {
   return table;
 }
 
-const FOLLOWED = ['nodes', 'pods', 'namespaces'];
+const FOLLOWED = ['nodes', 'pods', 'namespaces', 'services'];
 const STORAGE = ['persistentvolumes', 'persistentvolumeclaims', 'storageclasses', 'volumesnapshots'];
 const NO_LABELS: Labels = {};
 const NOBODY: readonly Nominated[] = [];
@@ -48,6 +51,7 @@ export class NodeTable implements Scene {
   private readonly expected = new Map<string, number>();
   private readonly listeners = new Set<(stir: Stir) => void>();
   readonly storage: StorageTable;
+  readonly services = new ServiceSelectors();
   readonly placed = new PlacedPods((namespace) => this.namespaceLabels(namespace));
 
   constructor(view: View) {
@@ -77,6 +81,10 @@ export class NodeTable implements Scene {
 
   count(set: PodSet): ReadonlyMap<string, number> {
     return this.placed.tally(set);
+  }
+
+  replicas(owner: string): ReadonlyMap<string, number> {
+    return this.placed.replicas(owner);
   }
 
   ruled(): Iterable<RuledPods> {
@@ -109,10 +117,10 @@ export class NodeTable implements Scene {
     const seen = this.view.get(key);
     const isNewest = seen?.record.object.metadata.uid === wanted.uid && seen.revision <= fence;
     if (!isNewest && this.view.revision >= fence) return () => {};
-    const { uid, namespace, labels, isEnding, priority, requests } = wanted;
+    const { uid, namespace, labels, isEnding, priority, requests, replicaOwner } = wanted;
     const rules = this.placed.shared(wanted.rules);
     const boundAt = Number.POSITIVE_INFINITY;
-    const own = { key, uid, namespace, labels, isEnding, priority, requests, rules, node };
+    const own = { key, uid, namespace, labels, isEnding, priority, requests, rules, node, replicaOwner };
     const expected: Placed = { startTime: '', boundAt, standing: 'bound', ...own };
     this.expected.set(key, fence);
     this.placed.set(key, expected);
@@ -131,6 +139,7 @@ export class NodeTable implements Scene {
   private take({ key, now, revision }: Change): void {
     if (key.startsWith('pods.')) this.takePod(key, now?.record, revision);
     else if (key.startsWith('nodes.')) this.takeNode(key, now?.record.object);
+    else if (key.startsWith('services.')) this.services.set(key, now?.record.object);
     else if (STORAGE.some((plural) => key.startsWith(`${plural}.`))) this.stir({ help: 'volumes' });
     else {
       this.placed.recount();
@@ -251,6 +260,7 @@ function placedOf(
     labels,
     node,
     startTime,
+    replicaOwner: replicaOwnerOf(pod.metadata),
     rules,
     isEnding: deletionTimestamp !== undefined,
     priority: spec.priority ?? 0,

@@ -23,6 +23,7 @@ export class PlacedPods {
   private readonly pods = new Map<string, Placed>();
   private readonly nodes = new Map<string, { used: Counter; pods: Map<string, Placed> }>();
   private readonly groups = new Map<string, Group>();
+  private readonly owners = new Map<string, Map<string, number>>();
   private readonly tallies = new Map<string, Tally>();
   private readonly namespaceLabels: (namespace: string) => Labels;
 
@@ -68,6 +69,11 @@ export class PlacedPods {
     return this.groups.values();
   }
 
+  /** Counted by owner, because a tally by selector starts with a scan of all pods. */
+  replicas(owner: string): ReadonlyMap<string, number> {
+    return this.owners.get(owner) ?? new Map();
+  }
+
   tally(set: PodSet): ReadonlyMap<string, number> {
     const known = this.tallies.get(set.id);
     this.tallies.delete(set.id);
@@ -92,10 +98,18 @@ export class PlacedPods {
     if (sign === 1) pods.set(pod.key, pod);
     else pods.delete(pod.key);
     countPod(used, pod.requests, sign);
+    if (pod.replicaOwner !== undefined && !pod.isEnding) this.countReplica(pod.replicaOwner, pod.node, sign);
     if (pod.rules) this.countRules(pod.rules, pod.node, sign);
     for (const { set, nodes } of this.tallies.values()) {
       if (selects(set, pod, this.namespaceLabels)) addTo(nodes, pod.node, sign);
     }
+  }
+
+  private countReplica(owner: string, node: string, sign: 1 | -1): void {
+    const nodes = this.owners.get(owner) ?? new Map<string, number>();
+    addTo(nodes, node, sign);
+    if (nodes.size > 0) this.owners.set(owner, nodes);
+    else this.owners.delete(owner);
   }
 
   private countRules(rules: PodRules, node: string, sign: 1 | -1): void {

@@ -12,6 +12,8 @@ export interface Located {
   readonly namespace: string;
   readonly labels: Labels;
   readonly isEnding: boolean;
+  /** UID of the controller whose replicas are spread by default. */
+  readonly replicaOwner?: string;
   /** Whether a pod that is bound will stay: see `bound-first.ts`. */
   readonly standing?: 'bound' | 'yielding' | 'settled';
 }

@@ -1,10 +1,12 @@
 // What placement looks at: nodes with what is left of them, and the pods that are there. A scene is only
 // read. Part of it can be thought away (`without`), which is how a pod is judged as if it, or its victims,
 // were not there.
+
 import type { HostPort, PodRequests } from '../../node/protocol.ts';
 import type { StorageTable, User } from '../../volume/table.ts';
 import { type Located, type PodSet, selects } from './pod-set.ts';
 import type { PodRules } from './rules.ts';
+import type { ServiceSelectors } from './service-selectors.ts';
 import type { Taint } from './taints.ts';
 import { addTo, usedWithout } from './used.ts';
 
@@ -83,6 +85,9 @@ export interface Scene {
   readonly nodes: Iterable<Candidate>;
   /** How many of these pods are on each node. */
   count(set: PodSet): ReadonlyMap<string, number>;
+  /** How many pods of this controller are on each node, not counting terminating ones. */
+  replicas(owner: string): ReadonlyMap<string, number>;
+  readonly services: ServiceSelectors;
   /** All pods on nodes that have rules about others. */
   ruled(): Iterable<RuledPods>;
   namespaceLabels(namespace: string): Labels;
@@ -121,6 +126,12 @@ export function without(scene: Scene, pods: readonly Placed[]): Scene {
         scene.count(set),
         pods.filter((pod) => selects(set, pod, labelsOf)),
       ),
+    replicas: (owner) =>
+      less(
+        scene.replicas(owner),
+        pods.filter((pod) => pod.replicaOwner === owner && !pod.isEnding),
+      ),
+    services: scene.services,
     *ruled() {
       for (const { rules, nodes } of scene.ruled()) {
         yield {

@@ -1,5 +1,7 @@
 // Spreading pods over places: how uneven they may become, and where one more makes them most even. Pure.
+
 import type { TopologySpreadConstraint } from '../../../schemas/pod/affinity.ts';
+import { defaultSpread } from './default-spread.ts';
 import { isAskedFor } from './node-affinity.ts';
 import { type Filter, type Score, stretched } from './plugin.ts';
 import { labelValue, type Places } from './pod-affinity.ts';
@@ -83,6 +85,7 @@ export const topologySpread: Filter = (pod, scene) => {
 
 /** The fewer such pods are in the node's place the better; a place of few nodes counts for less. */
 export const preferredSpread: Score = (pod, scene, nodes) => {
+  if (pod.spread.length === 0) return defaultSpread(pod, scene, nodes);
   const preferred = pod.spread.filter(({ isRequired }) => !isRequired);
   if (preferred.length === 0) return undefined;
   const prepared = preferred.map((constraint) => {

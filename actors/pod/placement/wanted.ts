@@ -1,9 +1,11 @@
 // What of a pod decides where it may go, read once from its object. Pure.
+
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { PodRequests } from '../../node/protocol.ts';
 import { claimKey, claimsOf } from '../../volume/uses.ts';
 import { requestsOf } from '../requests.ts';
+import { replicaOwnerOf } from './default-spread.ts';
 import { fullImageName } from './images.ts';
 import type { NodeAffinity } from './node-affinity.ts';
 import type { Located } from './pod-set.ts';
@@ -47,6 +49,7 @@ export function wantedOf(pod: KubeObject): Wanted {
     namespace,
     labels,
     uid,
+    replicaOwner: replicaOwnerOf(pod.metadata),
     isEnding: deletionTimestamp !== undefined,
     priority: spec.priority ?? 0,
     nodeName: spec.nodeName,

@@ -28,6 +28,8 @@ export class Look {
       usersOf: (claim) => table.usersOf(claim),
       namespaceLabels: (namespace) => table.namespaceLabels(namespace),
       nominated: (node) => [...table.nominated(node), ...(this.taken.get(node) ?? NOBODY)],
+      replicas: (owner) => table.replicas(owner),
+      services: table.services,
       nodesWithImage: (name) => table.nodesWithImage(name),
     };
   }

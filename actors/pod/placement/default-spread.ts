@@ -1,0 +1,53 @@
+// kube-scheduler's default topology spread, for pods without constraints of their own: nodes and zones with fewer of
+// the pod's peers score higher. Pure.
+
+import type { ObjectMeta } from '../../../schemas/object.ts';
+import { isAskedFor } from './node-affinity.ts';
+import type { Score } from './plugin.ts';
+import type { Scene } from './scene.ts';
+import type { Wanted } from './wanted.ts';
+
+const ZONE = 'topology.kubernetes.io/zone';
+const NODE_MAX_SKEW = 3;
+const ZONE_MAX_SKEW = 5;
+const REPLICATED: ReadonlySet<string> = new Set(['ReplicaSet', 'StatefulSet', 'ReplicationController']);
+
+/** The UID of the pod's controller, if its replicas are spread by default. */
+export function replicaOwnerOf({ ownerReferences }: ObjectMeta): string | undefined {
+  return ownerReferences?.find(({ controller, kind }) => controller && REPLICATED.has(kind))?.uid;
+}
+
+/** Counts by node: the replicas of the pod's controller, or else the backends of its Services. */
+function peersOf(pod: Wanted, scene: Scene): ReadonlyMap<string, number> | undefined {
+  if (pod.replicaOwner !== undefined) return scene.replicas(pod.replicaOwner);
+  const backends = scene.services.backendsWith(pod);
+  return backends && scene.count(backends);
+}
+
+export const defaultSpread: Score = (pod, scene, nodes) => {
+  const peers = nodes.length > 1 ? peersOf(pod, scene) : undefined;
+  if (!peers?.size) return undefined;
+  const zones = new Map<string | undefined, number>();
+  for (const { labels } of nodes) zones.set(labels[ZONE], 0);
+  // Peers on nodes that are full still count for their zone.
+  for (const node of zones.size === 1 && zones.has(undefined) ? [] : scene.nodes) {
+    const count = peers.get(node.name);
+    const zone = node.labels[ZONE];
+    if (count && zones.has(zone) && isAskedFor(pod, node)) zones.set(zone, zones.get(zone)! + count);
+  }
+  const nodeWeight = Math.log(nodes.length + 2);
+  const zoneWeight = Math.log(zones.size + 2);
+  const costs = new Float64Array(nodes.length);
+  let least = Number.POSITIVE_INFINITY;
+  let most = 0;
+  for (let index = 0; index < costs.length; index += 1) {
+    const { name, labels } = nodes[index]!;
+    const zone = labels[ZONE];
+    const ofZone = zone === undefined ? 0 : zones.get(zone)! * zoneWeight + ZONE_MAX_SKEW - 1;
+    const cost = Math.round((peers.get(name) ?? 0) * nodeWeight + NODE_MAX_SKEW - 1 + ofZone);
+    costs[index] = cost;
+    least = Math.min(least, cost);
+    most = Math.max(most, cost);
+  }
+  return costs.map((cost) => (100 * (most + least - cost)) / most);
+};
