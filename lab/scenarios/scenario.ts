@@ -90,7 +90,8 @@ interface OnMessages extends Lasting {
 type Of<Type extends string, Fields = unknown> = StepBase & { readonly type: Type } & Fields;
 
 export type FaultStep =
-  | Of<'node-kill' | 'node-pause' | 'node-drain' | 'host-crash' | 'disk-full', Targeted & Lasting>
+  | Of<'node-kill' | 'node-pause' | 'node-drain' | 'agent-crash' | 'disk-full', Targeted & Lasting>
+  | Of<'host-crash' | 'host-pause' | 'host-restart', Targeted & Lasting>
   | Of<'pod-kill', Targeted>
   | Of<'container-kill', Targeted & { readonly container?: string }>
   | Of<'probe-failure', Targeted & Lasting & { readonly container?: string }>
@@ -100,8 +101,9 @@ export type FaultStep =
   | Of<'message-loss' | 'message-duplication', OnMessages>
   /** `message-delay` adds `delayMs`. `message-reordering` adds a random delay of up to `delayMs`. */
   | Of<'message-delay' | 'message-reordering', OnMessages & { readonly delayMs: number }>
-  | Of<'write-ack-loss', Lasting & { readonly percent: number }>
+  | Of<'write-ack-loss' | 'watch-break', Lasting & { readonly percent: number }>
   | Of<'store-outage', Lasting>
+  | Of<'store-restart'>
   /** A negative offset sets the clock back. */
   | Of<'clock-skew', Targeted & Lasting & { readonly offsetMs: number }>;
 

@@ -1,0 +1,37 @@
+// What a run does and checks if the user does not say.
+import type { ScenarioSpec } from './spec.ts';
+
+export const DEFAULT_INVARIANTS: ScenarioSpec['invariants'] = [
+  { type: 'service-available', maxGap: '60s' },
+  { type: 'converges' },
+];
+
+/** At most one node fails, so an application with replicas on two nodes can pass. */
+export const DEFAULT_SPEC: ScenarioSpec = {
+  duration: '10m',
+  faults: [
+    {
+      type: 'random',
+      steps: [
+        { type: 'node-kill', duration: '7m' },
+        { type: 'node-pause', duration: '2m' },
+        { type: 'node-drain', duration: '2m' },
+        { type: 'partition', duration: '2m' },
+      ],
+    },
+    {
+      type: 'random',
+      count: 3,
+      steps: [
+        { type: 'pod-kill' },
+        { type: 'container-kill' },
+        { type: 'host-crash', duration: '15s' },
+        { type: 'store-outage', duration: '10s' },
+        { type: 'message-loss', percent: 2, duration: '2m' },
+        { type: 'message-duplication', percent: 5, duration: '2m' },
+        { type: 'message-reordering', percent: 5, duration: '2m' },
+        { type: 'write-ack-loss', percent: 2, duration: '2m' },
+      ],
+    },
+  ],
+};

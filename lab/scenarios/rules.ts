@@ -1,0 +1,45 @@
+// The rules of a scenario that involve more than one field.
+import type { Findings } from '../../schemas/findings.ts';
+import { flattenSteps, type Scenario, type Step } from './scenario.ts';
+
+export function checkScenario({ cluster, images, steps, durationMs }: Scenario, findings: Findings): void {
+  const nodes = cluster.nodes.map(({ name }) => name);
+  const hosts = Array.from({ length: cluster.hosts }, (_, index) => `h${index + 1}`);
+  for (const [index, name] of nodes.entries()) {
+    const path = `spec.cluster.nodes[${index}].name`;
+    if (nodes.indexOf(name) < index) findings.duplicate(path, name);
+    if (hosts.includes(name)) findings.invalid(path, name, 'is the name of a host');
+  }
+  for (const [index, { crashPercent, crashAfterMs }] of images.entries()) {
+    if (crashPercent === undefined || crashAfterMs !== undefined) continue;
+    findings.required(`spec.images[${index}].crashAfter`, 'crashPercent needs it');
+  }
+  for (const step of steps) earliestEnd(step, 0, durationMs, findings);
+  for (const step of flattenSteps(steps)) {
+    if (!('target' in step)) continue;
+    const { id, target, count } = step;
+    const names = target.kind === 'Node' ? nodes : target.kind === 'Host' ? hosts : undefined;
+    if (!names) continue;
+    if (target.name !== undefined && !names.includes(target.name)) {
+      findings.unsupported(`${id}.target.name`, target.name, names);
+    }
+    if (count !== 'all' && count > names.length) {
+      findings.invalid(`${id}.count`, count, `the cluster has only ${names.join(', ')}`);
+    }
+  }
+}
+
+/** Returns the earliest time at which a step can end, and reports steps that could never start. */
+function earliestEnd(step: Step, fromMs: number, limitMs: number, findings: Findings): number {
+  const startMs = fromMs + (step.atMs ?? 0);
+  if (startMs >= limitMs) {
+    const detail = `starts at ${startMs / 1_000}s or later, but spec.duration is ${limitMs / 1_000}s`;
+    findings.forbidden(step.id, detail);
+    return startMs;
+  }
+  if (!('steps' in step)) return startMs + (('durationMs' in step && step.durationMs) || 0);
+  const endOf = (atMs: number, member: Step): number => earliestEnd(member, atMs, limitMs, findings);
+  if (step.type === 'serial') return step.steps.reduce(endOf, startMs);
+  const ends = step.steps.map((member) => endOf(startMs, member));
+  return step.type === 'random' ? Math.min(...ends) : Math.max(...ends);
+}

@@ -1,0 +1,137 @@
+// The fields of each type of step in a scenario file: faults, user actions and groups.
+import { child } from '../../schemas/findings.ts';
+import { parseManifests } from '../../schemas/manifest.ts';
+import { orThrow } from '../../schemas/or-throw.ts';
+import { isPlainObject, type Read } from '../../schemas/shape.ts';
+import {
+  duration,
+  type Fields,
+  integer,
+  listOf,
+  matching,
+  offset,
+  oneOf,
+  optional,
+  percent,
+  positiveDuration,
+  record,
+  required,
+  scalar,
+  selector,
+  text,
+  variant,
+} from './fields.ts';
+import type { FaultType, ObjectName, Step, Target } from './scenario.ts';
+
+/** Returns the text of a file that a step names. */
+export type ReadFile = (path: string) => string;
+
+const count = scalar('a positive integer or "all"', (value) =>
+  value === 'all' || (Number.isInteger(value) && (value as number) > 0) ? value : undefined,
+);
+
+/** `target: n2` is short for `target: {name: n2}`. */
+function targeted(defaultKind: string, defaultCount: number | 'all' = 1): Fields {
+  const read = record<Target>({
+    kind: optional(matching('a kind, such as Node, Host or Pod', /^[A-Z][A-Za-z0-9]*$/), defaultKind),
+    namespace: optional(text),
+    name: optional(matching('a name without a kind or namespace', /^[^\s/]+$/)),
+    selector: optional(selector),
+    state: optional(text),
+  });
+  const target: Read<Target> = (value, path, findings) =>
+    read(typeof value === 'string' ? { name: value } : value, path, findings);
+  return { target: optional(target, {}), count: optional(count, defaultCount) };
+}
+
+const lasting = { durationMs: optional(positiveDuration) };
+const onNodes = { ...targeted('Node'), ...lasting };
+const onHosts = { ...targeted('Host'), ...lasting };
+const onShare = { percent: optional(percent, 100), ...lasting };
+const SUBJECT = /^((\*|[^\s.*>]+)\.)*(\*|>|[^\s.*>]+)$/;
+const onMessages = { ...onShare, subject: optional(matching('a NATS subject, such as node.*.run', SUBJECT)) };
+const container = optional(text);
+
+export const FAULT_FIELDS: Readonly<Record<FaultType, Fields>> = {
+  'node-kill': onNodes,
+  'node-pause': onNodes,
+  'node-drain': onNodes,
+  'agent-crash': onNodes,
+  'host-crash': onHosts,
+  'host-pause': onHosts,
+  'host-restart': onHosts,
+  'pod-kill': targeted('Pod'),
+  'container-kill': { ...targeted('Pod'), container },
+  'probe-failure': { ...targeted('Pod'), ...lasting, container },
+  'pull-failure': { ...targeted('Node', 'all'), ...lasting, image: optional(text) },
+  partition: { ...onNodes, direction: optional(oneOf('both', 'in', 'out'), 'both') },
+  'message-loss': onMessages,
+  'message-duplication': onMessages,
+  'message-delay': { ...onMessages, delayMs: optional(positiveDuration, '1s') },
+  'message-reordering': { ...onMessages, delayMs: optional(positiveDuration, '1s') },
+  'write-ack-loss': onShare,
+  'watch-break': onShare,
+  'store-outage': lasting,
+  'store-restart': {},
+  'clock-skew': { ...onNodes, offsetMs: required(offset) },
+  'disk-full': onNodes,
+};
+
+const object = required(
+  scalar<ObjectName>('KIND/NAME or KIND/NAMESPACE/NAME, such as deployment/shop', (value) => {
+    const parts = typeof value === 'string' ? /^([\w.-]+)\/(?:([\w-]+)\/)?([^\s/]+)$/.exec(value) : null;
+    return parts ? { kind: parts[1]!, namespace: parts[2] ?? 'default', name: parts[3]! } : undefined;
+  }),
+);
+
+const event = scalar('an object with a type', (value) =>
+  isPlainObject(value) && typeof value.type === 'string' ? value : undefined,
+);
+
+/** The value is not quoted, because it could be a Secret. */
+const manifest: Read<unknown> = (value, path, findings) => {
+  const isNamed = isPlainObject(value) && value.kind && isPlainObject(value.metadata) && value.metadata.name;
+  if (!isNamed) findings.required(path, 'an object with kind and metadata.name');
+  return value;
+};
+
+function manifestFile(readFile: ReadFile | undefined): Read<unknown> {
+  return (value, path, findings) => {
+    const file = text(value, path, findings);
+    if (!readFile) findings.forbidden(path, 'only the command reads files: use objects');
+    if (!readFile || file === undefined) return [];
+    try {
+      const objects = orThrow(parseManifests(readFile(file), file)).map((entry) => entry.value);
+      return listOf(manifest, 1)(objects, path, findings);
+    } catch (error) {
+      findings.invalid(path, value, (error as Error).message);
+      return [];
+    }
+  };
+}
+
+export function stepReader(readFile: ReadFile | undefined): Read<Step> {
+  const step: Read<Step> = (value, path, findings) => {
+    const { file, ...parsed } = read(value, path, findings);
+    if (parsed.type !== 'apply') return parsed;
+    if (file && parsed.objects)
+      findings.forbidden(child(path, 'file'), 'may not be set together with objects');
+    if (!file && !parsed.objects) findings.required(child(path, 'file'), 'set file or objects');
+    return { ...parsed, objects: file ?? parsed.objects };
+  };
+  const steps = required(listOf(step, 1));
+  const types: Record<Step['type'], Fields> = {
+    ...FAULT_FIELDS,
+    apply: { file: optional(manifestFile(readFile)), objects: optional(listOf(manifest, 1)) },
+    delete: { object },
+    scale: { object, replicas: required(integer(0, 10_000)) },
+    rollout: { object, image: optional(text), container },
+    send: { object, event: required(event) },
+    wait: { durationMs: required(positiveDuration) },
+    serial: { steps },
+    parallel: { steps },
+    random: { steps, count: optional(integer(1, 1_000), 1) },
+  };
+  const read = variant<Step & { file?: never[] }>({ name: optional(text), atMs: optional(duration) }, types);
+  return step;
+}
