@@ -1,13 +1,20 @@
 // The tables of field numbers (fields/) as the decoder reads them: a message is a map from numbers to fields.
+
+import { ADMISSIONREGISTRATION } from './fields/admissionregistration.ts';
 import { APPS } from './fields/apps.ts';
 import { AUTHENTICATION } from './fields/authentication.ts';
 import { AUTHORIZATION } from './fields/authorization.ts';
 import { AUTOSCALING } from './fields/autoscaling.ts';
+import { AUTOSCALING_V2 } from './fields/autoscaling-v2.ts';
 import { BATCH } from './fields/batch.ts';
+import { COORDINATION } from './fields/coordination.ts';
 import { CORE } from './fields/core.ts';
 import { DISCOVERY } from './fields/discovery.ts';
+import { EVENTS } from './fields/events.ts';
 import { META } from './fields/meta.ts';
+import { NETWORKING } from './fields/networking.ts';
 import { POLICY } from './fields/policy.ts';
+import { RBAC } from './fields/rbac.ts';
 import { SCHEDULING } from './fields/scheduling.ts';
 import { STORAGE } from './fields/storage.ts';
 import { VOLUMES } from './fields/volumes.ts';
@@ -59,6 +66,12 @@ export const GROUPS: ReadonlyMap<string, Messages> = new Map([
   ['autoscaling/v1', group(AUTOSCALING)],
   ['batch/v1', group(BATCH)],
   ['discovery.k8s.io/v1', group(DISCOVERY)],
+  ['rbac.authorization.k8s.io/v1', group(RBAC)],
+  ['networking.k8s.io/v1', group(NETWORKING)],
+  ['autoscaling/v2', group(AUTOSCALING_V2)],
+  ['coordination.k8s.io/v1', group(COORDINATION)],
+  ['events.k8s.io/v1', group(EVENTS)],
+  ['admissionregistration.k8s.io/v1', group(ADMISSIONREGISTRATION)],
   ['policy/v1', group(POLICY)],
   ['scheduling.k8s.io/v1', group(SCHEDULING)],
   ['storage.k8s.io/v1', group(STORAGE)],

@@ -17,4 +17,9 @@ SubjectRulesReviewStatus: resourceRules=1:ResourceRule[] nonResourceRules=2:NonR
   incomplete=3:bool! evaluationError=4
 ResourceRule: verbs=1:string[] apiGroups=2:string[] resources=3:string[] resourceNames=4:string[]
 NonResourceRule: verbs=1:string[] nonResourceURLs=2:string[]
+SubjectAccessReview: metadata=1:ObjectMeta spec=2:SubjectAccessReviewSpec status=3:SubjectAccessReviewStatus
+SubjectAccessReviewSpec: resourceAttributes=1:ResourceAttributes!
+  nonResourceAttributes=2:NonResourceAttributes! user=3 groups=4:string[] extra=5:ExtraValue{} uid=6
+LocalSubjectAccessReview: metadata=1:ObjectMeta spec=2:SubjectAccessReviewSpec
+  status=3:SubjectAccessReviewStatus
 `;

@@ -204,4 +204,24 @@ WorkloadReference: name=1! podGroup=2! podGroupReplicaKey=3
 PodTemplateSpec: metadata=1:ObjectMeta spec=2:PodSpec
 TopologySelectorTerm: matchLabelExpressions=1:TopologySelectorLabelRequirement[]
 TopologySelectorLabelRequirement: key=1! values=2:string[]
+ServiceAccount: metadata=1:ObjectMeta secrets=2:ObjectReference[] imagePullSecrets=3:LocalObjectReference[]
+  automountServiceAccountToken=4:bool!
+ResourceQuota: metadata=1:ObjectMeta spec=2:ResourceQuotaSpec status=3:ResourceQuotaStatus
+ResourceQuotaSpec: hard=1:Quantity{} scopes=2:string[] scopeSelector=3:ScopeSelector!
+ScopeSelector: matchExpressions=1:ScopedResourceSelectorRequirement[]
+ScopedResourceSelectorRequirement: scopeName=1! operator=2! values=3:string[]
+ResourceQuotaStatus: hard=1:Quantity{} used=2:Quantity{}
+LimitRange: metadata=1:ObjectMeta spec=2:LimitRangeSpec
+LimitRangeSpec: limits=1:LimitRangeItem[]
+LimitRangeItem: type=1! max=2:Quantity{} min=3:Quantity{} default=4:Quantity{} defaultRequest=5:Quantity{}
+  maxLimitRequestRatio=6:Quantity{}
+Binding: metadata=1:ObjectMeta target=2:ObjectReference
+ReplicationController: metadata=1:ObjectMeta spec=2:ReplicationControllerSpec
+  status=3:ReplicationControllerStatus
+ReplicationControllerSpec: replicas=1:int32! minReadySeconds=4:int32 selector=2:string{}
+  template=3:PodTemplateSpec!
+ReplicationControllerStatus: replicas=1:int32! fullyLabeledReplicas=2:int32 readyReplicas=4:int32
+  availableReplicas=5:int32 observedGeneration=3:int64 conditions=6:ReplicationControllerCondition[]
+ReplicationControllerCondition: type=1! status=2! lastTransitionTime=3:Time reason=4 message=5
+PodTemplate: metadata=1:ObjectMeta template=2:PodTemplateSpec
 `;
