@@ -1,0 +1,150 @@
+// The result of one run of a scenario, as plain JSON. Times are milliseconds since the start of the fault phase.
+import type { KubeObject } from '../../schemas/object.ts';
+import type { Scenario } from '../scenarios/scenario.ts';
+
+export type Seed = number | string;
+
+export interface Span {
+  readonly startMs: number;
+  readonly endMs: number;
+}
+
+/** What one fault or user step did. */
+export interface StepResult {
+  /** Unique in the run: `stepId`, with a suffix such as `#2` if a `random` group drew the step. */
+  readonly id: string;
+  /** The step's path in the scenario. */
+  readonly stepId: string;
+  readonly type: string;
+  readonly name?: string;
+  readonly isFault: boolean;
+  /** When the step was active, per target. Empty if it found no target or the run ended before it. */
+  readonly spans: readonly (Span & { readonly target?: string })[];
+  /** The number of nodes, pods, messages, probes and so on that it affected. */
+  readonly hits: number;
+  /** `hits` by what was affected, such as `{ n2: 1 }` or `{ 'beat messages': 31 }`. */
+  readonly hitCounts: Readonly<Record<string, number>>;
+}
+
+export interface Violation {
+  /** The path of a built-in invariant, the name of a user's, or `setup` if the manifests never settled. */
+  readonly id: string;
+  /** The invariant's name, or else its type. */
+  readonly invariant: string;
+  /** What it was violated for, such as a Service. Failures with the same `id` and `subject` are alike. */
+  readonly subject: string;
+  readonly message: string;
+  /** When the condition became false. */
+  readonly sinceMs: number;
+  readonly atMs: number;
+  /** The objects involved, such as `Pod default/web`. */
+  readonly related: readonly string[];
+}
+
+/** `NotServing`: the status says Ready, but the containers are dead, unreachable or still starting. */
+export type PodState =
+  | 'Pending'
+  | 'NotReady'
+  | 'Ready'
+  | 'NotServing'
+  | 'Terminating'
+  | 'Succeeded'
+  | 'Failed';
+
+export interface RunTimeline {
+  readonly pods: readonly {
+    /** `namespace/name`. A pod that is created again has another row. */
+    readonly pod: string;
+    readonly node?: string;
+    readonly spans: readonly (Span & { readonly state: PodState })[];
+  }[];
+  readonly services: readonly {
+    readonly service: string;
+    readonly spans: readonly (Span & { readonly available: boolean })[];
+  }[];
+  /** The run had more changes than a timeline holds, so the spans end early. */
+  readonly isTruncated: boolean;
+}
+
+/** The result in any world. */
+export interface RunResult {
+  readonly scenario: string;
+  readonly seed: Seed;
+  /** The end of the run: the violation, or the end of the recovery that follows the fault phase. */
+  readonly endMs: number;
+  readonly steps: readonly StepResult[];
+  readonly timeline: RunTimeline;
+  /** Absent if the run passed. */
+  readonly violation?: Violation;
+  /** For a failure: the faults, what followed and the violated check, in order of time. */
+  readonly explanation: readonly string[];
+  readonly warnings: readonly string[];
+}
+
+/** The result in the simulation. */
+export interface SimResult extends RunResult {
+  /** A digest of every message, commit and user effect. */
+  readonly traceHash: string;
+  readonly stats: { readonly virtualMs: number; readonly messages: number; readonly commits: number };
+  /** Present for a failure, and with `record`. */
+  readonly replay?: ReplayFile;
+  /** Present with `record`. */
+  readonly recording?: Recording;
+  /** Set by `replay`, `shrink` and `checkDeterminism` if the same input gave another trace. */
+  readonly divergence?: Divergence;
+}
+
+/** Everything but the user's code that is needed to repeat a run. Secret values are placeholders. */
+export interface ReplayFile {
+  readonly apiVersion: 'lab.troupe.dev/v1';
+  readonly kind: 'Replay';
+  readonly seed: Seed;
+  readonly scenario: Scenario;
+  readonly objects: readonly KubeObject[];
+  /** The ids of the steps that shrinking removed. */
+  readonly skip: readonly string[];
+  /** The names of the user's kinds and invariants, which a replay must be given again. */
+  readonly requires: { readonly kinds: readonly string[]; readonly invariants: readonly string[] };
+  readonly traceHash: string;
+  /** Base64 of 16 bits of the trace hash after each step. */
+  readonly stepHashes: string;
+}
+
+export interface Divergence {
+  /** The first step of the trace that differs, counted from 1. */
+  readonly step: number;
+  readonly message: string;
+}
+
+/** The trace of a run without heartbeats, message bodies and Secret values. Setup has negative times. */
+export interface Recording {
+  readonly events: readonly TraceEvent[];
+  /** The number of early events that were discarded to bound the size. */
+  readonly discarded: number;
+}
+
+export type TraceEvent = { readonly step: number; readonly atMs: number } & (
+  | {
+      readonly type: 'message';
+      readonly from: string;
+      readonly to: string;
+      readonly subject: string;
+      /** The type of the event in a message to an actor. */
+      readonly event?: string;
+      readonly fate: 'delivered' | 'dropped' | 'duplicated';
+      readonly delayMs: number;
+    }
+  | {
+      readonly type: 'change';
+      readonly key: string;
+      /** Such as `Pod default/web`. */
+      readonly label: string;
+      readonly revision: number;
+      /** The state of the actor's machine. Absent, like `object`, for a deletion. */
+      readonly state?: unknown;
+      readonly object?: KubeObject;
+      /** The step of the message that caused the change. Absent for timers and the results of effects. */
+      readonly cause?: number;
+    }
+  | { readonly type: 'effect'; readonly label: string; readonly effect: string; readonly host: string }
+);

@@ -1,0 +1,54 @@
+// What the scenario engine needs from a cluster under test. The simulation and the lab's machines implement it.
+import type { Client } from '../../messaging/client/index.ts';
+import type { Clock, Random } from '../../messaging/ports.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import type { FaultStep } from '../scenarios/scenario.ts';
+import type { ObjectIndex } from './objects.ts';
+
+/** A container that the runtime is running, whatever the status of its pod says. */
+export interface RunningContainer {
+  readonly node: string;
+  readonly namespace: string;
+  readonly pod: string;
+  readonly podUid: string;
+  readonly name: string;
+  readonly image: string;
+  /** It has finished starting, its dependencies are available and its node is reachable. */
+  readonly isServing: boolean;
+}
+
+export type FaultTarget =
+  | { readonly kind: 'Node' | 'Host'; readonly name: string }
+  /** `name` is `namespace/name`. */
+  | { readonly kind: 'Pod'; readonly name: string; readonly pod: Pod };
+
+export interface Injection {
+  /** Absent for faults of messages and of the store. */
+  readonly target?: FaultTarget;
+  /** The time after which the engine heals the fault. */
+  readonly durationMs: number;
+  readonly random: Random;
+  /** Counts one thing that the fault affected, such as `n2` or `beat messages`. */
+  hit(what: string): void;
+}
+
+export type Heal = () => Promise<void> | void;
+
+/** The engine injects the other faults itself, through the API. */
+export type WorldFault = FaultStep & { readonly type: Exclude<FaultStep['type'], 'pod-kill' | 'node-drain'> };
+
+export interface LabWorld {
+  readonly clock: Clock;
+  readonly client: Client;
+  readonly hosts: readonly string[];
+  /** Kept current by the world, for all kinds. */
+  readonly objects: ObjectIndex;
+  containers(): readonly RunningContainer[];
+  /** Whether the Service `namespace/name` can serve a request. */
+  isAvailable(service: string): boolean;
+  /** Calls the listener when `containers` or `isAvailable` may have changed. Returns a function that removes it. */
+  onChange(listener: () => void): () => void;
+  /** The host that runs the actor with this key. */
+  hostOf(key: string): string | undefined;
+  inject(fault: WorldFault, injection: Injection): Promise<Heal> | Heal;
+}
