@@ -4,6 +4,7 @@ import { type ActorId, keyOf } from '../messaging/identity.ts';
 import { hasCode } from '../schemas/errors.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { RBAC_DEFINITIONS } from './access/roles.ts';
+import { ServiceAccount } from './account/actor.ts';
 import { CustomResourceDefinition } from './cluster/custom/actor.ts';
 import { type KindHosts, startKindHosts } from './cluster/custom/kind-hosts.ts';
 import { registerCustomKinds } from './cluster/custom/registration.ts';
@@ -61,6 +62,7 @@ function definitionsFor(
     namespaceActor(firstService(ranges)),
     ConfigMap,
     Secret,
+    ServiceAccount,
     PodDisruptionBudget,
     PriorityClass,
     serviceActor(ranges),

@@ -134,6 +134,7 @@ export const API_MESSAGES: readonly MessageRow[] = [
     'an Eviction of policy/v1, or nothing',
     'a Status',
   ),
+  row('token', 'Issues a token for a ServiceAccount.', 'a TokenRequest, or nothing', 'a TokenRequest'),
   row(
     'scale',
     'Reads or sets the desired replicas of a workload. A `resourceVersion` is a precondition.',

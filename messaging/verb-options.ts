@@ -27,6 +27,7 @@ export const HEADER_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   delete: DELETE_OPTIONS,
   evict: DELETE_OPTIONS,
   scale: [...WRITE, 'resourceVersion'],
+  token: WRITE,
   get: ['resourceVersion', 'asOf'],
   history: ['since'],
   list: [...COLLECTION, 'limit', 'continue', 'asOf'],

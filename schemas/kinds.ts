@@ -16,6 +16,7 @@ import { secretKind } from './secret.ts';
 import { endpointSliceKind } from './service/endpoint-slice.ts';
 import { endpointsKind } from './service/endpoints.ts';
 import { serviceKind } from './service/kind.ts';
+import { serviceAccountKind } from './service-account.ts';
 import { claimKind } from './volume/claim.ts';
 import { volumeKind } from './volume/persistent-volume.ts';
 import { snapshotKind } from './volume/snapshot.ts';
@@ -39,6 +40,7 @@ export const KINDS: readonly Kind[] = [
   namespaceKind,
   configMapKind,
   secretKind,
+  serviceAccountKind,
   disruptionBudgetKind,
   priorityClassKind,
   serviceKind,

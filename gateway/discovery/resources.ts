@@ -30,6 +30,9 @@ const STREAM = ['create', 'get'];
 
 /** What can be asked of objects beside themselves, their status and their scale. */
 const PARTS: Readonly<Record<string, Readonly<Record<string, Part>>>> = {
+  serviceaccounts: {
+    token: { kind: 'TokenRequest', group: 'authentication.k8s.io', version: 'v1', verbs: ['create'] },
+  },
   pods: {
     attach: { kind: 'PodAttachOptions', verbs: STREAM },
     eviction: { kind: 'Eviction', group: 'policy', version: 'v1', verbs: ['create'] },

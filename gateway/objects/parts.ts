@@ -25,6 +25,8 @@ export function answerPart(
   if (part === 'status' && method === 'PUT') return replaceStatus(client, asked, target);
   if (part === 'scale' && ['GET', 'PUT', 'PATCH'].includes(method)) return scale(client, asked, target);
   if (part === 'eviction' && id.plural === 'pods' && method === 'POST') return evict(client, asked, target);
+  if (part === 'token' && id.plural === 'serviceaccounts' && method === 'POST')
+    return token(client, asked, target);
   if (['status', 'scale'].includes(part)) {
     throw new TroupeError('UNSUPPORTED', `${method} is not supported on ${id.plural}/${part}`);
   }
@@ -55,6 +57,14 @@ async function scale({ door }: Client, asked: Asked, { id }: Target): Promise<Va
     body.metadata = { ...body.metadata, resourceVersion: undefined };
   }
   return { value: (await door.ask('scale', id, { body, options: writeOptions(asked.query) })).value };
+}
+
+async function token({ door }: Client, asked: Asked, { id }: Target): Promise<ValueAnswer> {
+  const { value } = await door.ask('token', id, {
+    body: await asked.body(),
+    options: writeOptions(asked.query),
+  });
+  return { status: 201, value };
 }
 
 async function evict({ door }: Client, asked: Asked, { id }: Target): Promise<ValueAnswer> {

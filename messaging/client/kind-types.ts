@@ -1,4 +1,5 @@
 // The types of the built-in kinds, and the looser forms of them that writes accept.
+
 import type { ConfigMap } from '../../schemas/config-map.ts';
 import type { CustomResourceDefinition } from '../../schemas/custom/definition.ts';
 import type { DisruptionBudget } from '../../schemas/disruption-budget.ts';
@@ -11,6 +12,7 @@ import type { Secret } from '../../schemas/secret.ts';
 import type { EndpointSlice } from '../../schemas/service/endpoint-slice.ts';
 import type { Endpoints } from '../../schemas/service/endpoints.ts';
 import type { Service } from '../../schemas/service/kind.ts';
+import type { ServiceAccount } from '../../schemas/service-account.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import type { VolumeSnapshot } from '../../schemas/volume/snapshot.ts';
@@ -46,6 +48,7 @@ export interface Kinds {
   priorityclasses: PriorityClass;
   replicasets: ReplicaSet;
   secrets: Secret;
+  serviceaccounts: ServiceAccount;
   services: Service;
   statefulsets: StatefulSet;
   storageclasses: StorageClass;

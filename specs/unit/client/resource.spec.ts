@@ -54,6 +54,7 @@ test('every built-in kind has a handle, which accepts the type from kubernetes-t
     priorityclasses: {} as scheduling.PriorityClass,
     replicasets: {} as apps.ReplicaSet,
     secrets: {} as core.Secret,
+    serviceaccounts: {} as core.ServiceAccount,
     services: {} as core.Service,
     statefulsets: {} as apps.StatefulSet,
     storageclasses: {} as storage.StorageClass,
