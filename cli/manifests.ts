@@ -23,13 +23,14 @@ export async function forEachManifest(
   what: { readonly verb: string; readonly doing: string },
   perform: (object: KubeObject, manifest: Manifest) => Promise<void>,
 ): Promise<number> {
+  const onWarning = (warning: string) => session.warn(`Warning: ${warning}`);
   let seen = 0;
   let failed = 0;
   for (const path of options.filename ?? []) {
     for (const source of await session.io.sources(path, options.recursive === true)) {
       let manifests: Manifest[];
       try {
-        manifests = orThrow(parseManifests(source.text, source.name));
+        manifests = orThrow(parseManifests(source.text, source.name, { onWarning }));
       } catch (error) {
         seen += 1;
         failed += 1;

@@ -12,6 +12,7 @@ import type { Clock } from '../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { MAX_MANIFEST_BYTES } from '../schemas/manifest.ts';
+import { decodeText } from '../schemas/yaml/encoding.ts';
 import { UsageError, withoutSecrets } from './errors.ts';
 import type { Io, SourceText } from './io.ts';
 import type { CliWorld, Connection, ConnectOptions } from './session.ts';
@@ -98,7 +99,7 @@ export async function files(path: string): Promise<{ name: string; bytes: Uint8A
 
 /** The texts behind one `-f`. */
 export async function sources(path: string, recursive: boolean): Promise<SourceText[]> {
-  if (path === '-') return [{ name: 'STDIN', text: await standardInput() }];
+  if (path === '-') return [sourceOf('STDIN', await standardInput())];
   const found = await stat(path).catch((cause: NodeJS.ErrnoException) => {
     if (cause.code === 'ENOENT') throw new UsageError(`the path "${path}" does not exist`);
     throw new UsageError(`the path "${path}" cannot be accessed: ${cause.code}`);
@@ -108,7 +109,17 @@ export async function sources(path: string, recursive: boolean): Promise<SourceT
     const text = 'error reading';
     throw new UsageError(`${text} [${path}]: recognized file extensions are [.json .yaml .yml]`);
   }
-  return Promise.all(files.map(async (name) => ({ name, text: await readText(name) })));
+  return Promise.all(files.map(async (name) => sourceOf(name, await readBytes(name))));
+}
+
+/** Decoded on use, so that a file in the wrong encoding does not stop the others. */
+function sourceOf(name: string, bytes: Uint8Array): SourceText {
+  return {
+    name,
+    get text() {
+      return decodeText(bytes, name);
+    },
+  };
 }
 
 async function filesOf(directory: string, recursive: boolean): Promise<string[]> {
@@ -123,20 +134,20 @@ async function filesOf(directory: string, recursive: boolean): Promise<string[]>
   return files;
 }
 
-async function readText(path: string): Promise<string> {
+async function readBytes(path: string): Promise<Uint8Array> {
   const { size } = await stat(path);
   if (size > MAX_MANIFEST_BYTES) {
     const text = `the file has ${size} bytes; the limit is ${MAX_MANIFEST_BYTES}`;
     throw new TroupeError('TOO_LARGE', `error parsing ${path}: ${text}`);
   }
   try {
-    return await readFile(path, 'utf8');
+    return await readFile(path);
   } catch (cause) {
     throw new UsageError(`open ${path}: ${(cause as NodeJS.ErrnoException).code}`);
   }
 }
 
-async function standardInput(): Promise<string> {
+async function standardInput(): Promise<Uint8Array> {
   const parts: Buffer[] = [];
   let size = 0;
   for await (const part of process.stdin) {
@@ -145,7 +156,7 @@ async function standardInput(): Promise<string> {
     if (size > MAX_MANIFEST_BYTES)
       throw new TroupeError('TOO_LARGE', 'error parsing STDIN: the input is too large');
   }
-  return Buffer.concat(parts).toString('utf8');
+  return Buffer.concat(parts);
 }
 
 async function connect(context: Context, options: ConnectOptions, clock: Clock): Promise<Connection> {

@@ -1,32 +1,21 @@
-// YAML in and out. Reading gives every document of a file as a Manifest that remembers the line of each of
-// its fields, so that whatever is found wrong later can be shown with file and line. It reads as kubectl does
-// (YAML 1.1, `List` kinds taken apart) and refuses what is dangerous or ambiguous: duplicate keys, alias
-// bombs, files beyond all measure.
+// Reads manifests as kubectl does. Each remembers the lines of its fields, so that errors can name the file and line.
 import * as E from 'fp-ts/lib/Either.js';
-import {
-  type Alias,
-  type Document,
-  isAlias,
-  isMap,
-  isScalar,
-  isSeq,
-  LineCounter,
-  type Node,
-  parseAllDocuments,
-  stringify,
-  visit,
-} from 'yaml';
+import { isMap, isScalar, isSeq, LineCounter, type Node } from 'yaml';
 import { type Cause, TroupeError } from './errors.ts';
 import { isPlainObject } from './shape.ts';
+import { syntaxError, syntaxTrees } from './yaml/syntax.ts';
+import { ValueReader } from './yaml/values.ts';
+
+export { toYaml } from './yaml/print.ts';
 
 /** Files larger than this are refused. The size of one object is limited further, by what NATS carries. */
 export const MAX_MANIFEST_BYTES = 8 * 1024 * 1024;
-/** How often an anchor may be repeated, counted with the aliases inside it. */
-const MAX_ALIASES = 100;
-/** Of all anchors in one document: each takes longer the longer the document is. */
-const MAX_ALIASES_IN_ALL = 1_000;
-const MAX_DEPTH = 64;
-const TOO_DEEP = `nested more than ${MAX_DEPTH} levels deep`;
+
+export interface ParseOptions {
+  readonly maxBytes?: number;
+  /** Called for a repeated key, an unknown tag or a rounded integer. */
+  readonly onWarning?: (warning: string) => void;
+}
 
 export interface Manifest {
   readonly value: unknown;
@@ -47,124 +36,65 @@ export interface Manifest {
 export function parseManifests(
   text: string,
   file: string,
-  options: { maxBytes?: number } = {},
+  options: ParseOptions = {},
 ): E.Either<TroupeError, Manifest[]> {
-  const maxBytes = options.maxBytes ?? MAX_MANIFEST_BYTES;
+  try {
+    return E.right(parseDocuments(text, file, options).flatMap(objectsIn));
+  } catch (error) {
+    if (error instanceof TroupeError) return E.left(error);
+    throw error;
+  }
+}
+
+/** The non-empty documents of a file, whatever they hold. Throws the errors of {@link parseManifests}. */
+export function parseDocuments(text: string, file: string, options: ParseOptions = {}): Manifest[] {
+  const { maxBytes = MAX_MANIFEST_BYTES, onWarning } = options;
   const sizeBytes = Buffer.byteLength(text);
   if (sizeBytes > maxBytes) {
-    const message = `error parsing ${file}: the file has ${sizeBytes} bytes; the limit is ${maxBytes}`;
-    return E.left(new TroupeError('TOO_LARGE', message));
+    throw new TroupeError(
+      'TOO_LARGE',
+      `error parsing ${file}: the file has ${sizeBytes} bytes; the limit is ${maxBytes}`,
+    );
+  }
+  if (text.includes('\0')) {
+    const line = text.slice(0, text.indexOf('\0')).split('\n').length;
+    throw fault(file, line, 'the text has NUL characters and may be UTF-16 that was read as UTF-8');
   }
   const lines = new LineCounter();
-  try {
-    const documents = parseAllDocuments(text, {
-      version: '1.1',
-      lineCounter: lines,
-      prettyErrors: false,
-      logLevel: 'error',
-      // Compares each key with all before it, which takes minutes for a large file; `checkNodes` looks them up.
-      uniqueKeys: false,
-      customTags: (tags) => tags.filter((tag) => typeof tag === 'string' || !isForeign(tag)),
-    }) as unknown as Document[];
-    return E.right(documents.flatMap((document) => manifestsOf(document, file, lines)));
-  } catch (cause) {
-    if (cause instanceof TroupeError) return E.left(cause);
-    return E.left(fault(file, 1, reasonOf(cause), cause));
-  }
-}
-
-/** YAML 1.1 types that kubectl does not know: it keeps times and 60-based numbers as text. */
-function isForeign({ tag, format }: { tag: string; format?: string }): boolean {
-  return /:(timestamp|set|omap|pairs|binary)$/.test(tag) || format === 'TIME';
-}
-
-function manifestsOf(document: Document, file: string, lines: LineCounter): Manifest[] {
-  const problem = document.errors[0] ?? document.warnings[0];
-  if (problem !== undefined) {
-    const reason = problem.code === 'RESOURCE_EXHAUSTION' ? TOO_DEEP : problem.message;
-    throw fault(file, lines.linePos(problem.pos[0]).line, reason);
-  }
-  const root = document.contents as Node | null;
-  if (root === null || (isScalar(root) && root.value === null)) return [];
-  const first = lineAt(root, lines);
-  if (!isMap(root)) throw fault(file, first, 'an object with apiVersion and kind was expected');
-  const aliases = aliasesIn(document);
-  if (aliases.size > MAX_ALIASES_IN_ALL) {
-    throw fault(file, first, `more than ${MAX_ALIASES_IN_ALL} aliases in one document`);
-  }
-  let value: unknown;
-  try {
-    value = document.toJS({ maxAliasCount: MAX_ALIASES });
-  } catch (cause) {
-    throw fault(file, first, reasonOf(cause), cause);
-  }
-  checkNodes(root, aliases, file, lines);
-  const manifest = (content: unknown, base: readonly string[]): Manifest => ({
-    value: content,
-    file,
-    line: lineOfPath(root, document, base, lines),
-    lineOf: (path) => lineOfPath(root, document, [...base, ...segmentsOf(path)], lines),
+  const reader = new ValueReader({
+    error: (node, reason) => fault(file, lineAt(node, lines), reason),
+    warn: (node, warning) => onWarning?.(`${file}:${lineAt(node, lines)}: ${warning}`),
   });
-  if (!isList(value)) return [manifest(value, [])];
-  return value.items.map((item, i) => manifest(item, ['items', String(i)]));
-}
-
-/** The reader of YAML is recursive: what nests beyond its stack ends as a RangeError. */
-function reasonOf(cause: unknown): string {
-  if (!(cause instanceof Error)) return String(cause);
-  return cause.name === 'RangeError' ? TOO_DEEP : cause.message;
-}
-
-function isList(value: unknown): value is { items: unknown[] } {
-  return isPlainObject(value) && String(value.kind).endsWith('List') && Array.isArray(value.items);
-}
-
-/** Each alias and what it stands for: the last node before it that has its anchor. */
-function aliasesIn(document: Document): Map<Alias, Node | undefined> {
-  const anchors = new Map<string, Node>();
-  const aliases = new Map<Alias, Node | undefined>();
-  visit(document, {
-    Node(_key, node) {
-      if (isAlias(node)) aliases.set(node, anchors.get(node.source));
-      else if (node.anchor) anchors.set(node.anchor, node);
-    },
-  });
-  return aliases;
-}
-
-/**
- * Refuses what JSON cannot say: keys that are no single value or stand twice, numbers that are none, nesting without
- * end. Goes deep first, so that an anchor inside itself is found at once.
- */
-function checkNodes(
-  root: Node,
-  aliases: ReadonlyMap<Alias, Node | undefined>,
-  file: string,
-  lines: LineCounter,
-): void {
-  const waiting: [unknown, number][] = [[root, 0]];
-  for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
-    const [node, depth] = next;
-    if (isAlias(node)) {
-      waiting.push([aliases.get(node), depth + 1]);
-      continue;
+  const documents: Manifest[] = [];
+  try {
+    for (const tree of syntaxTrees(text, lines)) {
+      const problem = syntaxError(tree);
+      if (problem) throw fault(file, lines.linePos(problem.pos[0]).line, problem.message);
+      const value = reader.document(tree.contents);
+      const lineOf = (path: string) => lineOfPath(tree.contents!, reader, segmentsOf(path), lines);
+      if (value !== null) documents.push({ value, file, line: lineOf(''), lineOf });
     }
-    const refuse = (reason: string) => fault(file, lineAt(node as Node, lines), reason);
-    if (depth > MAX_DEPTH) throw refuse(TOO_DEEP);
-    if (isScalar(node) && typeof node.value === 'number' && !Number.isFinite(node.value)) {
-      throw refuse(`${node.source} is not a valid JSON number`);
-    }
-    if (isSeq(node)) for (const item of node.items) waiting.push([item, depth + 1]);
-    if (!isMap(node)) continue;
-    const names = new Set<unknown>();
-    for (const { key, value } of node.items) {
-      const name = isAlias(key) ? aliases.get(key) : key;
-      if (!isScalar(name)) throw refuse('a key must be a scalar');
-      if (names.has(name.value)) throw fault(file, lineAt(key as Node, lines), 'Map keys must be unique');
-      names.add(name.value);
-      waiting.push([value, depth + 1]);
-    }
+  } catch (cause) {
+    throw cause instanceof TroupeError
+      ? cause
+      : fault(file, lines.lineStarts.length, (cause as Error).message, cause);
   }
+  return documents;
+}
+
+/** The object, or the items of a list. The items of a typed list such as PodList need no kind of their own. */
+function objectsIn(manifest: Manifest): Manifest[] {
+  const { value, file, line } = manifest;
+  if (!isPlainObject(value)) throw fault(file, line, 'an object with apiVersion and kind was expected');
+  const { apiVersion, kind, items } = value;
+  if (typeof kind !== 'string' || !kind.endsWith('List')) return [manifest];
+  if (!Array.isArray(items)) return items === null ? [] : [manifest];
+  return items.flatMap((item, index) => {
+    const isUntyped = kind !== 'List' && isPlainObject(item) && !item.kind && !item.apiVersion;
+    const typed = isUntyped ? { ...item, apiVersion, kind: kind.slice(0, -'List'.length) } : item;
+    const lineOf = (path: string) => manifest.lineOf(`items[${index}].${path}`);
+    return objectsIn({ value: typed, file, line: lineOf(''), lineOf });
+  });
 }
 
 /** `spec.limits[cpu].x[0]` as its parts. */
@@ -172,13 +102,13 @@ function segmentsOf(path: string): string[] {
   return [...path.matchAll(/\[([^\]]*)\]|([^.[\]]+)/g)].map((part) => part[1] ?? part[2]!);
 }
 
-function lineOfPath(root: Node, document: Document, path: readonly string[], lines: LineCounter): number {
+function lineOfPath(root: Node, reader: ValueReader, path: readonly string[], lines: LineCounter): number {
   let node: unknown = root;
   let line = lineAt(root, lines);
   for (const segment of path) {
-    if (isAlias(node)) node = node.resolve(document);
+    node = reader.resolve(node as Node);
     if (isMap(node)) {
-      const pair = node.items.find(({ key }) => isScalar(key) && String(key.value) === segment);
+      const pair = node.items.findLast(({ key }) => isScalar(key) && String(key.value) === segment);
       if (pair === undefined) return line;
       line = lineAt(pair.key as Node, lines);
       node = pair.value;
@@ -218,15 +148,4 @@ export function locate(error: TroupeError, manifest: Manifest): TroupeError {
 
 function causeText({ reason, field, message }: Cause): string {
   return reason === 'FieldUnknown' ? `${message} "${field}"` : `${field}: ${message}`;
-}
-
-/** YAML as kubectl prints it: keys in order, lists not indented, long lines left alone. */
-export function toYaml(object: unknown): string {
-  return stringify(object, {
-    version: '1.1',
-    sortMapEntries: true,
-    indentSeq: false,
-    lineWidth: 0,
-    aliasDuplicateObjects: false,
-  });
 }

@@ -108,8 +108,10 @@ async function really(
   verb: 'apply' | 'create',
   options: WriteOptions,
 ): Promise<{ object: KubeObject; result: string }> {
-  if (verb === 'create') return { object: await client.create(given, options), result: 'created' };
-  return (await client.apply(given, options))[0]!;
+  if (verb === 'apply') return (await client.apply(given, options))[0]!;
+  // An exported object has a resourceVersion, which the API refuses on create.
+  const metadata = { ...given.metadata, resourceVersion: undefined };
+  return { object: await client.create({ ...given, metadata }, options), result: 'created' };
 }
 
 /** What would happen, found out here: the object is checked, and only whether it exists is asked. */

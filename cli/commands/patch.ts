@@ -1,10 +1,10 @@
-// `troupe patch`: changes parts of an object by a merge patch.
+// `troupe patch`: updates fields of an object.
 
-import { parse } from 'yaml';
 import { targetOf } from '../../messaging/client/target.ts';
-import { parseManifests } from '../../schemas/manifest.ts';
+import { HEADER } from '../../messaging/envelope.ts';
+import { parseDocuments } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { orThrow } from '../../schemas/or-throw.ts';
+import { isPlainObject } from '../../schemas/shape.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { changeText, outputOf } from '../print/output.ts';
@@ -14,7 +14,7 @@ import type { Session } from '../session.ts';
 export interface PatchCommandOptions {
   readonly patch?: string;
   readonly patchFile?: string;
-  readonly type: string;
+  readonly type?: string;
   readonly subresource?: string;
   readonly dryRun?: string | true;
   readonly output?: string;
@@ -34,7 +34,7 @@ export const command: CommandDefinition<PatchCommandOptions> = {
       .usage('(TYPE NAME | TYPE/NAME) (-p PATCH | --patch-file FILE) [options]')
       .option('-p, --patch <patch>', 'the patch, as JSON or YAML')
       .option('--patch-file <file>', 'file with the patch; - for standard input')
-      .option('--type <type>', 'patch type: merge, json or strategic', 'merge')
+      .option('--type <type>', 'strategic, merge or json (default: strategic; merge for custom resources)')
       .option('--subresource <name>', 'subresource to patch: status')
       .option('--dry-run [mode]', 'none, or server to validate without storing')
       .option('-o, --output <format>', 'output format: json, yaml or name')
@@ -56,9 +56,9 @@ export const command: CommandDefinition<PatchCommandOptions> = {
 };
 
 async function patch(session: Session, args: string[], options: PatchCommandOptions): Promise<void> {
-  const { type, subresource, dryRun } = options;
-  if (!Object.hasOwn(MEDIA_TYPES, type))
-    throw new UsageError(`--type must be one of [json merge strategic], not "${type}"`);
+  const { subresource, dryRun } = options;
+  if (options.type !== undefined && !Object.hasOwn(MEDIA_TYPES, options.type))
+    throw new UsageError(`--type must be one of [json merge strategic], not "${options.type}"`);
   if (subresource !== undefined && !SUBRESOURCES.includes(subresource)) {
     throw new UsageError(
       `invalid subresource value: "${subresource}". Must be one of [${SUBRESOURCES.join(' ')}]`,
@@ -74,24 +74,24 @@ async function patch(session: Session, args: string[], options: PatchCommandOpti
   const client = await session.client();
   for (const { kind, names } of await discoverSelections(session, args, 'patch')) {
     if (names.length === 0) throw new UsageError('resource(s) were provided, but no name was specified');
+    const type = options.type ?? (kind.resource ? 'merge' : 'strategic');
     for (const name of names) {
       const path = pathOf(kind, session.namespace, name);
-      const before = await client.get(kind.plural, path);
       const request = {
         patch: body,
         type: MEDIA_TYPES[type]!,
-        options: { subresource, dryRun: dryRun === 'server' },
+        options: { subresource, fieldManager: 'troupe-patch', dryRun: dryRun === 'server' },
       };
       const id = targetOf(kind, path);
       const answer =
         type === 'merge'
           ? client.door.ask('patch', id, { ...request, body })
           : client.door.patch(id, request);
-      const after = (await answer).value as KubeObject;
-      const isSame = before.metadata.resourceVersion === after.metadata.resourceVersion;
-      const what = isSame && dryRun !== 'server' ? 'patched (no change)' : 'patched';
+      const { value, headers } = await answer;
+      const isSame = headers[HEADER.result] === 'unchanged';
+      const what = isSame ? 'patched (no change)' : 'patched';
       const mark = dryRun === 'server' ? ' (server dry run)' : '';
-      session.io.stdout.write(changeText(after, `${what}${mark}`, output));
+      session.io.stdout.write(changeText(value as KubeObject, `${what}${mark}`, output));
     }
   }
 }
@@ -108,10 +108,11 @@ async function bodyOf(
   }
   const [source] =
     text === undefined ? await session.io.sources(patchFile!, false) : [{ name: 'the patch', text }];
+  const onWarning = (warning: string) => session.warn(`Warning: ${warning}`);
   try {
-    if (type === 'json') return parse(source!.text);
-    const [manifest, ...more] = orThrow(parseManifests(source!.text, source!.name));
-    if (manifest && more.length === 0) return manifest.value as object;
+    const [patch, ...more] = parseDocuments(source!.text, source!.name, { onWarning });
+    if (patch && more.length === 0 && (type === 'json' || isPlainObject(patch.value)))
+      return patch.value as object;
   } catch (error) {
     throw new UsageError(`unable to parse ${JSON.stringify(source!.text)}: ${(error as Error).message}`);
   }

@@ -105,7 +105,8 @@ export class Client implements AsyncDisposable {
     options: WriteOptions = {},
   ): Promise<Applied[]> {
     const applied: Applied[] = [];
-    for (const object of objectsOf(desired)) applied.push(await this.#write('apply', object, options));
+    const objects = objectsOf(desired, this.#requester.onWarning);
+    for (const object of objects) applied.push(await this.#write('apply', object, options));
     return applied;
   }
 

@@ -15,9 +15,12 @@ export function containerNamesOf(pod: KubeObject): {
   return { all, default: marked && all.includes(marked) ? marked : own[0] };
 }
 
-export function objectsOf(desired: string | object): readonly KubeObject[] {
+export function objectsOf(
+  desired: string | object,
+  onWarning?: (warning: string) => void,
+): readonly KubeObject[] {
   if (typeof desired !== 'string') return Array.isArray(desired) ? desired : [desired as KubeObject];
-  return orThrow(parseManifests(desired, 'manifest')).map(({ value }) => value as KubeObject);
+  return orThrow(parseManifests(desired, 'manifest', { onWarning })).map(({ value }) => value as KubeObject);
 }
 
 export function withNamespace(object: KubeObject, namespace: string): KubeObject {

@@ -4,6 +4,7 @@ import type { Message } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { parseManifests } from '../../../schemas/manifest.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
+import { decodeText } from '../../../schemas/yaml/encoding.ts';
 
 /** Parsing YAML is slow and blocks the host. */
 const MAX_YAML_BYTES = 256 * 1024;
@@ -19,7 +20,7 @@ export function withJsonBody(message: Message): Message {
       `a YAML request body is limited to ${MAX_YAML_BYTES} bytes: send JSON`,
     );
   }
-  const documents = orThrow(parseManifests(textOf(data), 'the request body'));
+  const documents = orThrow(parseManifests(decodeText(data, 'the request body'), 'the request body'));
   if (documents.length !== 1) {
     throw new TroupeError(
       'BAD_REQUEST',
@@ -33,14 +34,6 @@ export function withJsonBody(message: Message): Message {
     data: encode(documents[0]!.value),
     respond: message.respond.bind(message),
   };
-}
-
-function textOf(data: Uint8Array): string {
-  try {
-    return new TextDecoder('utf-8', { fatal: true }).decode(data);
-  } catch (cause) {
-    throw new TroupeError('BAD_REQUEST', 'the request body is not UTF-8', { cause });
-  }
 }
 
 function isJson(data: Uint8Array): boolean {

@@ -1,6 +1,7 @@
 import { isLeft } from 'fp-ts/lib/Either.js';
 import { locate, type Manifest, parseManifests, toYaml } from '../../../schemas/manifest.ts';
 import { validate } from '../../../schemas/validate.ts';
+import { decodeText } from '../../../schemas/yaml/encoding.ts';
 
 function read(text: string): Manifest[] {
   const result = parseManifests(text, 'web.yaml');
@@ -41,10 +42,10 @@ test('knows the line of every field, or of the nearest one around it', () => {
 
 test('reads several documents and takes lists apart', () => {
   const found = read(`${POD}---\n---\n# nothing\n---\nkind: PodList\nitems:\n- a: 1\n- b:\n    c: 2\n`);
-  expect(found.map(({ line, value }) => [line, (value as any).kind ?? value])).toEqual([
+  expect(found.map(({ line, value }) => [line, (value as any).kind])).toEqual([
     [2, 'Pod'],
-    [19, { a: 1 }],
-    [20, { b: { c: 2 } }],
+    [19, 'Pod'],
+    [20, 'Pod'],
   ]);
   expect(found[2]!.lineOf('b.c')).toBe(21);
   expect(read('')).toEqual([]);
@@ -76,28 +77,27 @@ const bomb = [
 ].join('\n');
 
 test.each([
-  ['a: 1\nb:\n  c: 1\n  c: 2\n', 'line 4: Map keys must be unique'],
   ['a: 1\nb: c: d\n', 'line 2: Nested mappings are not allowed in compact mappings'],
   ['a:\n\tb: 1\n', 'line 2: Tabs are not allowed as indentation'],
-  ['a: *nobody\n', 'line 1: Unresolved alias (the anchor must be set before the alias): nobody'],
-  [bomb, 'line 1: Excessive alias count indicates a resource exhaustion attack'],
+  ['a: *nobody\n', 'line 1: unknown anchor "nobody"'],
+  [bomb, 'line 6: excessive aliasing'],
   ['a: &a\n  b: *a\n', 'line 2: nested more than 64 levels deep'],
   [`a: ${'['.repeat(100)}${']'.repeat(100)}`, 'line 1: nested more than 64 levels deep'],
   [`a: ${'['.repeat(100_000)}`, 'line 1: nested more than 64 levels deep'],
   ['a: 1\nb: .inf\n', 'line 2: .inf is not a valid JSON number'],
-  ['? {a: 1}\n: 2\n', 'line 1: a key must be a scalar'],
+  ['? {a: 1}\n: 2\n', 'line 1: a key must be a string, number or boolean'],
   ['- a\n', 'line 1: an object with apiVersion and kind was expected'],
   ['hello\n', 'line 1: an object with apiVersion and kind was expected'],
 ])('refuses a bad file (%#)', (text, reason) => {
   expect(refusal(text)).toBe(`BAD_REQUEST error parsing web.yaml: ${reason}`);
 });
 
-test('many keys are read in seconds, and more aliases than anybody writes are refused', () => {
+test('many keys and aliases are read in linear time', () => {
   const lines = (line: (index: number) => string) =>
     Array.from({ length: 15_000 }, (_, i) => line(i)).join('');
   const began = process.cpuUsage();
   expect(Object.keys(read(lines((i) => `k${i}: v\n`))[0]!.value as object)).toHaveLength(15_000);
-  expect(refusal(`a:\n${lines((i) => `- &a${i} b\n- *a${i}\n`)}`)).toContain('more than 1000 aliases');
+  expect(refusal(`a:\n${lines((i) => `- &a${i} b\n- *a${i}\n`)}`)).toBe('read');
   // Compared with each other they would take minutes of CPU time.
   expect(process.cpuUsage(began).user / 1_000).toBeLessThan(10_000);
 });
@@ -161,4 +161,28 @@ spec:
   - x: 1
 `);
   expect(read(toYaml(object))[0]!.value).toEqual(JSON.parse(JSON.stringify(object)));
+});
+
+test('warns of what it reads differently than it was written', () => {
+  const warnings: string[] = [];
+  const text = 'a: 1\na: 2\nb: !secret x\nc: 9007199254740993\n';
+  parseManifests(text, 'web.yaml', { onWarning: (warning) => warnings.push(warning) });
+  expect(warnings).toEqual([
+    'web.yaml:2: duplicate key "a"; the last value is used',
+    'web.yaml:3: an unknown tag is ignored; quote a string that starts with "!"',
+    'web.yaml:4: an integer above 2^53 is rounded',
+  ]);
+});
+
+test('counts lines across a stream of JSON objects', () => {
+  expect(read('{"a":"}"}\n{\n"b":1}{"c":2}').map(({ line }) => line)).toEqual([1, 2, 3]);
+});
+
+test.each([
+  [Buffer.from('a: b\nc: café\n', 'latin1'), 'line 2: the text is not valid UTF-8'],
+  [Buffer.from('a: b\n', 'utf16le'), 'UTF-16 without a byte order mark'],
+  [Buffer.from('\ufeffa: b\n', 'utf16le').subarray(0, -1), 'not valid UTF-16'],
+  [Buffer.from('fffe000061000000', 'hex'), 'UTF-32'],
+])('names the encoding of bytes that it cannot read (%#)', (bytes, message) => {
+  expect(() => decodeText(bytes, 'web.yaml')).toThrow(message);
 });

@@ -1,0 +1,32 @@
+// Prints YAML that kubectl and parsers of YAML 1.1 and 1.2 all read back as the same value.
+import { Document, visit } from 'yaml';
+import { plainValue } from './scalars.ts';
+
+/** Characters that JSON leaves unescaped, and that kubectl refuses or takes for line breaks. */
+const UNPRINTABLE = /[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]/g;
+
+/** YAML as kubectl prints it: sorted keys, unindented lists and no line wrapping. */
+export function toYaml(object: unknown): string {
+  const document = new Document(object, {
+    compat: 'yaml-1.1',
+    sortMapEntries: true,
+    aliasDuplicateObjects: false,
+  });
+  visit(document, {
+    Scalar(place, node) {
+      if (typeof node.value === 'string' && needsQuotes(node.value, place === 'key'))
+        node.type = 'QUOTE_DOUBLE';
+    },
+  });
+  return document
+    .toString({ indentSeq: false, lineWidth: 0, doubleQuotedAsJSON: true, blockQuote: 'literal' })
+    .replace(UNPRINTABLE, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}
+
+function needsQuotes(text: string, isKey: boolean): boolean {
+  if (text.search(UNPRINTABLE) >= 0 || text === '<<' || text.startsWith('---')) return true;
+  // Parsers disagree about block scalars that start or end with blanks.
+  if (text.includes('\n'))
+    return isKey || /^\s/.test(text) || /[ \t]/.test(text.slice(text.trimEnd().length));
+  return plainValue(text) !== text;
+}
