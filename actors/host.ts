@@ -1,8 +1,12 @@
 // A whole host: the kernel with every kind of actor Troupe has, the first namespaces, and ears for the nodes.
 
 import { type ActorId, keyOf } from '../messaging/identity.ts';
+import { autoscalerKind } from '../schemas/autoscaler/kind.ts';
 import { hasCode } from '../schemas/errors.ts';
+import { limitRangeKind } from '../schemas/limit-range.ts';
+import { networkPolicyKind } from '../schemas/network-policy.ts';
 import type { KubeObject } from '../schemas/object.ts';
+import { resourceQuotaKind } from '../schemas/resource-quota.ts';
 import { RBAC_DEFINITIONS } from './access/roles.ts';
 import { ServiceAccount } from './account/actor.ts';
 import { CustomResourceDefinition } from './cluster/custom/actor.ts';
@@ -17,6 +21,7 @@ import { FactRelay } from './kernel/events/fact-relay.ts';
 import { Host } from './kernel/host.ts';
 import type { HostOptions } from './kernel/host-options.ts';
 import type { ActorDefinition } from './kernel/registry/definition.ts';
+import { passiveActor } from './kernel/registry/passive.ts';
 import { Compactor } from './kernel/store/compactor.ts';
 import { openBuckets } from './kernel/store/host-buckets.ts';
 import { checkedRetention, type Retention } from './kernel/store/retention.ts';
@@ -75,6 +80,10 @@ function definitionsFor(
     StatefulSet,
     ControllerRevisions,
     CronJob,
+    passiveActor(autoscalerKind),
+    passiveActor(limitRangeKind),
+    passiveActor(networkPolicyKind),
+    passiveActor(resourceQuotaKind),
     PersistentVolume,
     PersistentVolumeClaim,
     StorageClass,

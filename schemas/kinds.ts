@@ -1,17 +1,21 @@
 // The table of kinds, and finding a kind by the words users and objects have for it.
 
 import { RBAC_KINDS } from './access/rbac.ts';
+import { autoscalerKind } from './autoscaler/kind.ts';
 import { configMapKind } from './config-map.ts';
 import { definitionKind } from './custom/definition.ts';
 import { disruptionBudgetKind } from './disruption-budget.ts';
 import { eventKind } from './event.ts';
 import type { Kind } from './kind.ts';
 import { groupOf, resourceOf } from './kind.ts';
+import { limitRangeKind } from './limit-range.ts';
 import { namespaceKind } from './namespace.ts';
+import { networkPolicyKind } from './network-policy.ts';
 import { nodeKind } from './node.ts';
 import type { KubeObject } from './object.ts';
 import { podKind } from './pod/kind.ts';
 import { priorityClassKind } from './priority-class.ts';
+import { resourceQuotaKind } from './resource-quota.ts';
 import { secretKind } from './secret.ts';
 import { endpointSliceKind } from './service/endpoint-slice.ts';
 import { endpointsKind } from './service/endpoints.ts';
@@ -53,6 +57,10 @@ export const KINDS: readonly Kind[] = [
   statefulSetKind,
   controllerRevisionKind,
   cronJobKind,
+  autoscalerKind,
+  limitRangeKind,
+  networkPolicyKind,
+  resourceQuotaKind,
   volumeKind,
   claimKind,
   storageClassKind,

@@ -1,13 +1,17 @@
 // The types of the built-in kinds, and the looser forms of them that writes accept.
 
+import type { HorizontalPodAutoscaler } from '../../schemas/autoscaler/spec.ts';
 import type { ConfigMap } from '../../schemas/config-map.ts';
 import type { CustomResourceDefinition } from '../../schemas/custom/definition.ts';
 import type { DisruptionBudget } from '../../schemas/disruption-budget.ts';
 import type { Event } from '../../schemas/event.ts';
+import type { LimitRange } from '../../schemas/limit-range.ts';
 import type { Namespace } from '../../schemas/namespace.ts';
+import type { NetworkPolicy } from '../../schemas/network-policy.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { PriorityClass } from '../../schemas/priority-class.ts';
+import type { ResourceQuota } from '../../schemas/resource-quota.ts';
 import type { Secret } from '../../schemas/secret.ts';
 import type { EndpointSlice } from '../../schemas/service/endpoint-slice.ts';
 import type { Endpoints } from '../../schemas/service/endpoints.ts';
@@ -38,8 +42,11 @@ export interface Kinds {
   endpoints: Endpoints;
   endpointslices: EndpointSlice;
   events: Event;
+  horizontalpodautoscalers: HorizontalPodAutoscaler;
   jobs: Job;
+  limitranges: LimitRange;
   namespaces: Namespace;
+  networkpolicies: NetworkPolicy;
   nodes: Node;
   persistentvolumeclaims: VolumeClaim;
   persistentvolumes: PersistentVolume;
@@ -47,6 +54,7 @@ export interface Kinds {
   pods: Pod;
   priorityclasses: PriorityClass;
   replicasets: ReplicaSet;
+  resourcequotas: ResourceQuota;
   secrets: Secret;
   serviceaccounts: ServiceAccount;
   services: Service;

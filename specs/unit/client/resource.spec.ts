@@ -2,9 +2,11 @@
 import type { V1Deployment } from '@kubernetes/client-node';
 import type * as extensions from 'kubernetes-types/apiextensions/v1.js';
 import type * as apps from 'kubernetes-types/apps/v1.js';
+import type * as autoscaling from 'kubernetes-types/autoscaling/v2.js';
 import type * as batch from 'kubernetes-types/batch/v1.js';
 import type * as core from 'kubernetes-types/core/v1.js';
 import type * as discovery from 'kubernetes-types/discovery/v1.js';
+import type * as networking from 'kubernetes-types/networking/v1.js';
 import type * as policy from 'kubernetes-types/policy/v1.js';
 import type * as scheduling from 'kubernetes-types/scheduling/v1.js';
 import type * as storage from 'kubernetes-types/storage/v1.js';
@@ -46,6 +48,10 @@ test('every built-in kind has a handle, which accepts the type from kubernetes-t
     events: {} as core.Event,
     jobs: {} as batch.Job,
     namespaces: {} as core.Namespace,
+    horizontalpodautoscalers: {} as autoscaling.HorizontalPodAutoscaler,
+    limitranges: {} as core.LimitRange,
+    networkpolicies: {} as networking.NetworkPolicy,
+    resourcequotas: {} as core.ResourceQuota,
     nodes: {} as core.Node,
     persistentvolumeclaims: {} as core.PersistentVolumeClaim,
     persistentvolumes: {} as core.PersistentVolume,

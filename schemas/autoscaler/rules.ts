@@ -1,0 +1,82 @@
+// Validation of a HorizontalPodAutoscaler.
+
+import type { Findings } from '../findings.ts';
+import { NOT_NEGATIVE } from '../metadata-rules.ts';
+import { nanosOf } from '../quantity.ts';
+import { type HorizontalPodAutoscaler, type MetricSpec, type ScalingRules, SOURCE_FIELDS } from './spec.ts';
+
+const MAX_WINDOW_SECONDS = 3_600;
+const MAX_PERIOD_SECONDS = 1_800;
+
+export function checkAutoscaler({ spec }: HorizontalPodAutoscaler, findings: Findings): void {
+  const { minReplicas = 1, maxReplicas, metrics = [], behavior } = spec!;
+  if (minReplicas < 0) findings.invalid('spec.minReplicas', minReplicas, NOT_NEGATIVE);
+  if (maxReplicas < 1) findings.invalid('spec.maxReplicas', maxReplicas, 'must be greater than 0');
+  if (maxReplicas < minReplicas) {
+    findings.invalid('spec.maxReplicas', maxReplicas, 'must be greater than or equal to `minReplicas`');
+  }
+  for (const [i, metric] of metrics.entries()) checkMetric(metric, `spec.metrics[${i}]`, findings);
+  if (minReplicas === 0 && !metrics.some(({ type }) => type === 'External' || type === 'Object')) {
+    const detail = 'must specify at least one Object or External metric to support scaling to zero replicas';
+    findings.forbidden('spec.metrics', detail);
+  }
+  if (behavior?.scaleUp) checkScaling(behavior.scaleUp, 'spec.behavior.scaleUp', findings);
+  if (behavior?.scaleDown) checkScaling(behavior.scaleDown, 'spec.behavior.scaleDown', findings);
+}
+
+function checkMetric(metric: MetricSpec, path: string, findings: Findings): void {
+  for (const [type, field] of Object.entries(SOURCE_FIELDS)) {
+    const at = `${path}.${field}`;
+    if (type !== metric.type) {
+      if (metric[field]) findings.forbidden(at, 'must populate the given metric source only');
+    } else if (metric[field]) checkTarget(metric, `${at}.target`, findings);
+    else findings.required(at, 'must populate information for the given metric source');
+  }
+}
+
+function checkTarget(metric: MetricSpec, path: string, findings: Findings): void {
+  const { value, averageValue, averageUtilization } = metric[SOURCE_FIELDS[metric.type]]!.target;
+  for (const [field, amount] of Object.entries({ value, averageValue })) {
+    if (amount && nanosOf(amount) <= 0n) findings.invalid(`${path}.${field}`, amount, 'must be positive');
+  }
+  if (averageUtilization !== undefined && averageUtilization < 1) {
+    findings.invalid(`${path}.averageUtilization`, averageUtilization, 'must be greater than 0');
+  }
+  if (metric.type.endsWith('Resource')) {
+    if (averageUtilization === undefined && !averageValue) {
+      findings.required(
+        `${path}.averageUtilization`,
+        'must set either a target raw value or a target utilization',
+      );
+    } else if (averageUtilization !== undefined && averageValue) {
+      findings.forbidden(
+        `${path}.averageValue`,
+        'may not set both a target raw value and a target utilization',
+      );
+    }
+  } else if (!value && !averageValue) {
+    findings.required(
+      `${path}.averageValue`,
+      'must set either a target value for metric or a per-pod target',
+    );
+  } else if (value && averageValue && metric.type === 'External') {
+    findings.forbidden(`${path}.value`, 'may not set both a target value for metric and a per-pod target');
+  }
+}
+
+function checkScaling(rules: ScalingRules, path: string, findings: Findings): void {
+  const { stabilizationWindowSeconds = 0, policies = [], tolerance = '0' } = rules;
+  const within = (field: string, value: number, min: 0 | 1, max = Number.POSITIVE_INFINITY) => {
+    const at = `${path}.${field}`;
+    if (value < min)
+      findings.invalid(at, value, `must be greater than ${min === 0 ? 'or equal to ' : ''}zero`);
+    if (value > max) findings.invalid(at, value, `must be less than or equal to ${max}`);
+  };
+  within('stabilizationWindowSeconds', stabilizationWindowSeconds, 0, MAX_WINDOW_SECONDS);
+  if (policies.length === 0) findings.required(`${path}.policies`, 'must specify at least one Policy');
+  for (const [i, { value, periodSeconds }] of policies.entries()) {
+    within(`policies[${i}].value`, value, 1);
+    within(`policies[${i}].periodSeconds`, periodSeconds, 1, MAX_PERIOD_SECONDS);
+  }
+  if (nanosOf(tolerance) < 0n) findings.invalid(`${path}.tolerance`, tolerance, NOT_NEGATIVE);
+}

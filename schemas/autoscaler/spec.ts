@@ -1,0 +1,131 @@
+// The fields of a HorizontalPodAutoscaler, autoscaling/v2.
+
+import type * as t from 'io-ts';
+import { meta } from '../meta.ts';
+import type { KubeObject } from '../object.ts';
+import { labelSelector } from '../references.ts';
+import { choice, int32, int64, quantity, text, time } from '../scalars.ts';
+import { list, struct } from '../shape.ts';
+
+const reference = struct('CrossVersionObjectReference', { kind: text, name: text }, { apiVersion: text });
+const metric = struct('MetricIdentifier', { name: text }, { selector: labelSelector });
+const type = choice('ContainerResource', 'External', 'Object', 'Pods', 'Resource');
+const amounts = {
+  averageUtilization: meta(int32, "Usage as a percentage of the pods' requests."),
+  averageValue: meta(quantity, 'The value per pod.'),
+  value: meta(quantity, 'The total value.'),
+};
+const target = struct('MetricTarget', { type: choice('Utilization', 'Value', 'AverageValue') }, amounts);
+const current = struct('MetricValueStatus', {}, amounts);
+
+const metricSpec = struct(
+  'MetricSpec',
+  { type },
+  {
+    containerResource: meta(
+      struct('ContainerResourceMetricSource', { container: text, name: text, target }, {}),
+      'The cpu or memory of one container in each pod.',
+    ),
+    external: meta(
+      struct('ExternalMetricSource', { metric, target }, {}),
+      'The metric jetstream_consumer_backlog, with the labels stream and consumer.',
+    ),
+    object: meta(
+      struct('ObjectMetricSource', { describedObject: reference, metric, target }, {}),
+      'Not supported.',
+    ),
+    pods: meta(struct('PodsMetricSource', { metric, target }, {}), 'Not supported.'),
+    resource: meta(
+      struct('ResourceMetricSource', { name: text, target }, {}),
+      'The cpu or memory of each pod.',
+    ),
+  },
+);
+
+const metricStatus = struct(
+  'MetricStatus',
+  {},
+  {
+    containerResource: struct('ContainerResourceMetricStatus', { container: text, current, name: text }, {}),
+    external: struct('ExternalMetricStatus', { current, metric }, {}),
+    object: struct('ObjectMetricStatus', { current, describedObject: reference, metric }, {}),
+    pods: struct('PodsMetricStatus', { current, metric }, {}),
+    resource: struct('ResourceMetricStatus', { current, name: text }, {}),
+    type: meta(text, 'Empty for a metric that could not be read.'),
+  },
+);
+
+const scalingRules = struct(
+  'HPAScalingRules',
+  {},
+  {
+    policies: meta(
+      list(
+        struct(
+          'HPAScalingPolicy',
+          { periodSeconds: int32, type: choice('Percent', 'Pods'), value: int32 },
+          {},
+        ),
+      ),
+      'The largest change allowed in a period.',
+    ),
+    selectPolicy: meta(choice('Disabled', 'Max', 'Min'), { default: 'Max' }),
+    stabilizationWindowSeconds: meta(
+      int32,
+      'How long a change must stay recommended. Default: 0 up, 300 down.',
+    ),
+    tolerance: meta(quantity, 'The relative deviation from the target that causes no scaling. Default: 0.1.'),
+  },
+);
+
+export const autoscalerSpec = struct(
+  'HorizontalPodAutoscalerSpec',
+  { maxReplicas: int32, scaleTargetRef: meta(reference, 'An object with the scale subresource.') },
+  {
+    behavior: struct(
+      'HorizontalPodAutoscalerBehavior',
+      {},
+      { scaleDown: scalingRules, scaleUp: scalingRules },
+    ),
+    metrics: meta(list(metricSpec), 'The metric that needs the most replicas decides. Default: 80% CPU.'),
+    minReplicas: meta(int32, { description: 'May be 0 with an External metric.', default: 1 }),
+  },
+);
+
+const condition = struct(
+  'HorizontalPodAutoscalerCondition',
+  { status: text, type: text },
+  { lastTransitionTime: time, message: text, reason: text },
+);
+
+export const autoscalerStatus = struct(
+  'HorizontalPodAutoscalerStatus',
+  {},
+  {
+    conditions: meta(list(condition), { listType: 'map', mergeKey: 'type' }),
+    currentMetrics: list(metricStatus),
+    currentReplicas: int32,
+    desiredReplicas: int32,
+    lastScaleTime: time,
+    observedGeneration: int64,
+  },
+);
+
+export type MetricSpec = t.TypeOf<typeof metricSpec>;
+export type MetricStatus = t.TypeOf<typeof metricStatus>;
+export type MetricTarget = t.TypeOf<typeof target>;
+export type MetricValue = t.TypeOf<typeof current>;
+export type ScalingRules = t.TypeOf<typeof scalingRules>;
+export type AutoscalerCondition = t.TypeOf<typeof condition>;
+export type AutoscalerSpec = t.TypeOf<typeof autoscalerSpec>;
+export type AutoscalerStatus = t.TypeOf<typeof autoscalerStatus>;
+export type HorizontalPodAutoscaler = KubeObject<AutoscalerSpec, AutoscalerStatus>;
+
+/** The field that holds each type of metric. */
+export const SOURCE_FIELDS = {
+  ContainerResource: 'containerResource',
+  External: 'external',
+  Object: 'object',
+  Pods: 'pods',
+  Resource: 'resource',
+} as const;
