@@ -17,6 +17,7 @@ import { createAcked, podRunningLatency, podsRunningRate } from './pods.ts';
 import { realPodOverhead, realPodsStart } from './real.ts';
 import { serviceRequests, serviceRules } from './service-rules.ts';
 import { soak } from './soak.ts';
+import { versusKubernetes } from './versus/index.ts';
 import { volumeWrites } from './volume-writes.ts';
 import { volumesRunning } from './volumes.ts';
 
@@ -26,6 +27,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'create-acked': createAcked,
   'pod-running': podRunningLatency,
   'pods-running-rate': podsRunningRate,
+  'versus-kubernetes': versusKubernetes,
   'placement-rate': placementRate,
   'real-pod-overhead': realPodOverhead,
   'real-pods-start': realPodsStart,

@@ -1,0 +1,92 @@
+// A minimal client of the Kubernetes API for the load generator: JSON over kept-alive HTTPS, with no throttling.
+import type { IncomingMessage } from 'node:http';
+import { Agent, request } from 'node:https';
+import { createSecureContext } from 'node:tls';
+
+/** A server on loopback and a client certificate, as PEM. */
+export interface Endpoint {
+  readonly port: number;
+  readonly ca: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+/** The fields that the benchmark reads. */
+export interface Item {
+  readonly metadata: {
+    readonly name: string;
+    readonly namespace: string;
+    readonly uid: string;
+    readonly generation?: number;
+    readonly resourceVersion: string;
+    readonly deletionTimestamp?: string;
+  };
+  readonly status?: Readonly<Record<string, unknown>>;
+}
+
+export class Api {
+  readonly #agent: Agent;
+  readonly #port: number;
+
+  constructor({ port, ...tls }: Endpoint) {
+    this.#agent = new Agent({ keepAlive: true, secureContext: createSecureContext(tls) });
+    this.#port = port;
+  }
+
+  /** The response body. Throws unless the status is 2xx. */
+  async send(method: string, path: string, body?: object): Promise<Buffer> {
+    return bodyOf(await this.open(method, path, body));
+  }
+
+  async open(method: string, path: string, body?: object): Promise<IncomingMessage> {
+    const headers = { 'content-type': `application/${method === 'PATCH' ? 'merge-patch+json' : 'json'}` };
+    const options = { agent: this.#agent, host: '127.0.0.1', port: this.#port, method, path, headers };
+    const response = await new Promise<IncomingMessage>((resolve, reject) => {
+      request(options, resolve)
+        .on('error', reject)
+        .end(body && JSON.stringify(body));
+    });
+    if (response.statusCode! < 300) return response;
+    throw new Error(`${method} ${path}: ${response.statusCode} ${await bodyOf(response)}`);
+  }
+
+  /** The resource version of a collection. */
+  async version(path: string): Promise<string> {
+    return (JSON.parse(String(await this.send('GET', `${path}?limit=1`))) as Item).metadata.resourceVersion;
+  }
+
+  /** Follows changes from now on, and resumes when the server ends the watch. */
+  async watch(path: string, onEvent: (type: string, item: Item) => void, query = ''): Promise<Disposable> {
+    let version = await this.version(path);
+    let response: IncomingMessage;
+    const follow = async (): Promise<void> => {
+      response = await this.open('GET', `${path}?watch=true&resourceVersion=${version}${query}`);
+      let rest = '';
+      response.setEncoding('utf8').on('end', follow);
+      response.on('data', (text: string) => {
+        const lines = (rest + text).split('\n');
+        rest = lines.pop()!;
+        for (const line of lines) {
+          const { type, object } = JSON.parse(line) as { type: string; object: Item };
+          if (type === 'ERROR') throw new Error(`the watch of ${path} failed: ${line}`);
+          version = object.metadata.resourceVersion;
+          onEvent(type, object);
+        }
+      });
+    };
+    await follow();
+    return { [Symbol.dispose]: () => void response.destroy() };
+  }
+
+  close(): void {
+    this.#agent.destroy();
+  }
+}
+
+function bodyOf(response: IncomingMessage): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    const chunks: Buffer[] = [];
+    response.on('data', (chunk: Buffer) => chunks.push(chunk)).on('error', reject);
+    response.on('end', () => resolve(Buffer.concat(chunks)));
+  });
+}

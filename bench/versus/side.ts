@@ -1,0 +1,45 @@
+// One side of the comparison, and the helpers that both sides and the load share.
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Api } from './api.ts';
+
+export const NODES = 100;
+export const TIMEOUT_MS = 300_000;
+
+export interface Side extends AsyncDisposable {
+  readonly api: Api;
+  /** Versions and durability. */
+  readonly description: string;
+  /** The processes of the control plane, without nodes. */
+  readonly pids: readonly number[];
+}
+
+/** Calls `work` for 0 to `count` - 1, with at most `inFlight` calls at a time. */
+export async function inParallel(
+  count: number,
+  inFlight: number,
+  work: (index: number) => Promise<unknown>,
+): Promise<void> {
+  let next = 0;
+  const worker = async (): Promise<void> => {
+    while (next < count) await work(next++);
+  };
+  await Promise.all(Array.from({ length: inFlight }, worker));
+}
+
+/** Repeats `attempt` until it does not throw. */
+export async function retry<T>(attempt: () => Promise<T>): Promise<T> {
+  for (const until = performance.now() + TIMEOUT_MS; ; await sleep(100)) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (performance.now() > until) throw error;
+    }
+  }
+}
+
+/** Polls a condition of this process every 2 ms. */
+export async function waitFor(what: string, isMet: () => boolean): Promise<void> {
+  for (const until = performance.now() + TIMEOUT_MS; !isMet(); await sleep(2)) {
+    if (performance.now() > until) throw new Error(`timed out waiting for ${what}`);
+  }
+}

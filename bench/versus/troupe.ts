@@ -1,0 +1,68 @@
+// Troupe as `troupe up` starts it, with its simulated nodes in one more process.
+import { execFileSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { parse } from 'yaml';
+import { loadContext } from '../../daemon/context.ts';
+import { placeOf } from '../../daemon/place.ts';
+import { programPath, roleProcesses, serverProcesses } from '../../daemon/roles.ts';
+import { CLUSTER, troopOn } from '../worlds.ts';
+import { Api, type Endpoint } from './api.ts';
+import { NODES, retry, type Side } from './side.ts';
+
+/** Installed by the setup. `--sync-always` needs a newer server than Debian 12's. */
+const NEWER_SERVER = join(import.meta.dirname, '../../../node_modules/.cache/nats-server');
+
+export async function startTroupe(syncAlways: boolean): Promise<Side> {
+  const home = mkdtempSync(join(tmpdir(), 'troupe-bench-'));
+  const place = placeOf(join(home, 'troupe', CLUSTER));
+  const server = existsSync(NEWER_SERVER) ? NEWER_SERVER : undefined;
+  const env = { NATS_SERVER: server, ...process.env, XDG_STATE_HOME: home, TROUPE_CLUSTER: CLUSTER };
+  const troupe = (...args: string[]): unknown =>
+    execFileSync(process.execPath, [programPath(), ...args], { env, stdio: 'pipe' });
+  const stop = (): void => {
+    process.off('exit', stop);
+    troupe('down');
+    rmSync(home, { recursive: true, force: true });
+  };
+  process.once('exit', stop);
+  troupe(
+    'up',
+    '--detach',
+    '--runtime=simulated',
+    `--node=n${NODES - 1}`,
+    ...(syncAlways ? ['--sync-always'] : []),
+  );
+  const context = (await loadContext(place.context))!;
+  const troop = troopOn({ servers: context.server, creds: context.creds }, home);
+  await troop.spawn('nodes', String(NODES - 1));
+  const api = new Api(await retry(async () => endpointIn(place.kubeconfig)));
+  const [nats] = serverProcesses(place.nats);
+  const version = /\d+\.\d+\.\d+/.exec(String(execFileSync(`/proc/${nats}/exe`, ['--version'])));
+  const durability = syncAlways
+    ? 'syncs every write before it acknowledges it'
+    : 'acknowledges a write before it syncs it';
+  const roles = roleProcesses(place.directory).filter(({ role }) => role !== 'node');
+  return {
+    api,
+    pids: [nats!, ...roles.map(({ pid }) => pid)],
+    description: `Troupe${syncAlways ? ' with --sync-always' : ''}, one nats-server ${version} that ${durability}`,
+    async [Symbol.asyncDispose]() {
+      api.close();
+      await troop[Symbol.asyncDispose]();
+      stop();
+    },
+  };
+}
+
+function endpointIn(kubeconfig: string): Endpoint {
+  const { clusters, users } = parse(readFileSync(kubeconfig, 'utf8'));
+  const [{ cluster }, { user }] = [clusters[0], users[0]];
+  return {
+    port: Number(new URL(cluster.server).port),
+    ca: atob(cluster['certificate-authority-data']),
+    cert: atob(user['client-certificate-data']),
+    key: atob(user['client-key-data']),
+  };
+}
