@@ -27,7 +27,8 @@ export class ManualClock implements Clock {
   }
 
   now(): number {
-    return this.#startMs + this.#elapsedMs;
+    // Timers can end between two milliseconds, but messages and records need whole ones.
+    return Math.floor(this.#startMs + this.#elapsedMs);
   }
 
   monotonic(): number {
