@@ -26,6 +26,7 @@ export type { Retention } from './actors/kernel/store/retention.ts';
 export { type Agent, type AgentOptions, startAgent } from './actors/node/agent/agent.ts';
 export { startNatsServer } from './daemon/nats-server/index.ts';
 export { Cluster, type ClusterOptions, type NatsTarget, startCluster } from './library/cluster.ts';
+export type { ActiveFault, ClusterFaults } from './library/cluster-faults.ts';
 export { type ConnectOptions, connect, type HostKindsOptions, hostKinds } from './library/connect.ts';
 export type { Logger } from './library/logger.ts';
 export { type SimulatedNodeOptions, simulatedDrivers, startSimulatedNode } from './library/simulated-node.ts';

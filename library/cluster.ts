@@ -11,6 +11,7 @@ import { ManualClock, seededRandom } from '../messaging/memory/index.ts';
 import type { Bus, Clock, Random, World } from '../messaging/ports.ts';
 import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { ClusterFaults, type Member } from './cluster-faults.ts';
 import { type ClusterOptions, checkClusterOptions } from './cluster-options.ts';
 import { traceOf } from './logger.ts';
 import { scopedClock } from './scoped-clock.ts';
@@ -27,6 +28,7 @@ interface Parts {
   readonly hosts: readonly RunningHost[];
   readonly nodes: readonly SimulatedNode[];
   readonly closers: Closer[];
+  readonly faults?: ClusterFaults;
   readonly time?: VirtualTime;
   readonly kubeconfigPath?: string;
 }
@@ -58,6 +60,12 @@ export class Cluster extends Client {
     throw new TroupeError('BAD_REQUEST', 'kubeconfigPath requires startCluster({ api: true })');
   }
 
+  /** Partitions, crashes and message faults, each of which lasts until it is healed. */
+  get faults(): ClusterFaults {
+    if (this.#parts.faults) return this.#parts.faults;
+    throw new TroupeError('BAD_REQUEST', 'faults requires a cluster from startCluster');
+  }
+
   /**
    * Moves virtual time forward by milliseconds or by a duration such as `1h30m`, and runs everything that falls due.
    * Errors: `BAD_REQUEST` for an invalid duration, and in real time.
@@ -69,6 +77,7 @@ export class Cluster extends Client {
 
   /** Stops nodes, hosts and connections in reverse start order. */
   override async close(): Promise<void> {
+    this.#parts.faults?.close();
     await super.close();
     this.#closed ??= closeAll(this.#parts);
     await this.#closed;
@@ -127,7 +136,9 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
       closers.push(close);
       return { clock, random: random.fork(name), bus, store, trace };
     };
-    const starting = startMembers(options, { cluster, worldOf, closers, machine });
+    const targets = new Map<string, Member>();
+    const faults = new ClusterFaults({ cluster, network: wiring.network, members: targets, time });
+    const starting = startMembers(options, { cluster, targets, worldOf, closers, machine });
     const members = await (time?.during(starting) ?? starting);
     let kubeconfigPath: string | undefined;
     if (options.api) {
@@ -139,7 +150,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     }
     return new Cluster(
       { ...(await worldOf('client')), cluster },
-      { ...members, closers, time, kubeconfigPath },
+      { ...members, faults, closers, time, kubeconfigPath },
     );
   } catch (error) {
     await closeAll({ closers, time }).catch(() => {});
@@ -149,6 +160,8 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
 
 interface Startup {
   readonly cluster: string;
+  /** Receives each member that faults can target. */
+  readonly targets: Map<string, Member>;
   readonly worldOf: (name: string) => Promise<World>;
   readonly closers: Closer[];
   readonly machine: EmbeddedMachine | undefined;
@@ -157,7 +170,7 @@ interface Startup {
 /** Starts the hosts, then the nodes, and waits until the nodes are Ready. */
 async function startMembers(
   options: ClusterOptions,
-  { cluster, worldOf, closers, machine }: Startup,
+  { cluster, targets, worldOf, closers, machine }: Startup,
 ): Promise<Pick<Parts, 'hosts' | 'nodes'>> {
   const { definitions, limits, historyRetention, factRetention, services, loadBalancerPool, images } =
     options;
@@ -172,12 +185,19 @@ async function startMembers(
   };
   const hosts: RunningHost[] = [];
   for (let index = 1; index <= (options.hosts ?? 1); index += 1) {
-    const host = await startHost({ ...settings, name: `h${index}`, world: await worldOf(`h${index}`) });
-    closers.push(() => host.stop());
-    hosts.push(host);
+    const name = `h${index}`;
+    const world = await worldOf(name);
+    const start = async (): Promise<void> => {
+      hosts[index - 1] = await startHost({ ...settings, name, world });
+    };
+    await start();
+    closers.push(() => hosts[index - 1]!.stop());
+    targets.set(name, { role: 'host', start, kill: async () => hosts[index - 1]!.crash() });
   }
   const { kernel, ranges } = hosts[0]!;
-  const shared = { cluster, shards: kernel.limits.shards, note: kernel.notes.note.bind(kernel.notes) };
+  const note: typeof kernel.notes.note = (...args) =>
+    hosts.find((host) => !host.kernel.stopped.aborted)?.kernel.notes.note(...args);
+  const shared = { cluster, shards: kernel.limits.shards, note };
   const untilReady = async (started: readonly { agent: Agent }[]): Promise<void> => {
     await Promise.all(started.map(({ agent }) => agent.ready));
     await Promise.all(hosts.map((host) => seenReady(host.kernel.view, started)));
@@ -197,9 +217,15 @@ async function startMembers(
     const node = `n${index}`;
     const world = await worldOf(node);
     const clock = scopedClock(world.clock);
-    const started = await startSimulatedNode({ ...shared, world: { ...world, clock }, node, images });
-    closers.push(() => started.agent.stop({ leavePods: true }).finally(clock.cancelAll));
-    nodes.push(started);
+    const start = async (): Promise<void> => {
+      const own = { world: { ...world, clock }, node, images, machine: nodes[index - 1]?.machine };
+      nodes[index - 1] = await startSimulatedNode({ ...shared, ...own });
+    };
+    const stop = (): Promise<void> => nodes[index - 1]!.agent.stop({ leavePods: true });
+    const kill = (): Promise<void> => stop().then(() => nodes[index - 1]!.machine.runtime.losePower());
+    await start();
+    closers.push(() => stop().finally(clock.cancelAll));
+    targets.set(node, { role: 'node', start, kill });
   }
   await untilReady(nodes);
   return { hosts, nodes };

@@ -1,7 +1,7 @@
 // Connects the parts of an embedded cluster to its bus and store: in memory, on a private nats-server or on the user's.
 
 import { startNatsServer } from '../daemon/nats-server/index.ts';
-import { memoryNetwork } from '../messaging/memory/index.ts';
+import { type MemoryNetwork, memoryNetwork } from '../messaging/memory/index.ts';
 import { connectNats } from '../messaging/nats/index.ts';
 import type { Bus, Clock, Random, Store, Trace } from '../messaging/ports.ts';
 import type { ClusterOptions } from './cluster-options.ts';
@@ -9,6 +9,7 @@ import { resolveTarget } from './nats-target.ts';
 
 /** Gives each part of the cluster a connection of its own. */
 interface Wiring {
+  readonly network?: MemoryNetwork;
   connect(name: string): Promise<{ bus: Bus; store: Store; close(): Promise<void> }>;
   close(): Promise<void>;
 }
@@ -24,7 +25,7 @@ export async function wire(
       const bus = network.bus(name);
       return { bus, store: network.store(name), close: () => bus.close() };
     };
-    return { connect, close: async () => {} };
+    return { network, connect, close: async () => {} };
   }
   if (nats !== 'embedded') {
     const target = await resolveTarget(nats);

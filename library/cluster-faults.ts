@@ -1,0 +1,226 @@
+// Injects faults into an embedded cluster. The in-memory network has hooks only while a fault is active.
+import type { MemoryNetwork, MessageFate, NetworkFaults } from '../messaging/memory/index.ts';
+import { covers } from '../messaging/memory/subject-tree.ts';
+import { atLeast, fields, must, oneOf, refuse, text } from './option-rules.ts';
+import type { VirtualTime } from './virtual-time.ts';
+
+/** A watch of the store cannot lose entries, so an inbound partition delays each one instead. */
+const WATCH_DELAY_MS = 3_000;
+
+/** A fault that lasts until `heal()`, the end of its `await using` scope, or the cluster's `close()`. */
+export interface ActiveFault extends AsyncDisposable {
+  /** The number of messages, writes or members that the fault has affected. */
+  readonly hits: number;
+  heal(): Promise<void>;
+}
+
+export interface MessageFaultOptions {
+  /** A NATS subject pattern without the cluster's prefix, such as `node.*.run`. Default: all messages. */
+  readonly subject?: string;
+  /** Default: 100. */
+  readonly percent?: number;
+}
+
+/** A host or simulated node that can be stopped abruptly and started again. */
+export interface Member {
+  readonly role: 'host' | 'node';
+  kill(): Promise<void>;
+  start(): Promise<void>;
+}
+
+interface FaultPorts {
+  readonly cluster: string;
+  /** Undefined on a real NATS server. */
+  readonly network: MemoryNetwork | undefined;
+  readonly members: ReadonlyMap<string, Member>;
+  readonly time: VirtualTime | undefined;
+}
+
+/** Hooks return undefined for what the fault does not affect. */
+type Hooks = {
+  [K in keyof NetworkFaults]: (
+    ...args: Parameters<Required<NetworkFaults>[K]>
+  ) => ReturnType<Required<NetworkFaults>[K]> | undefined;
+};
+
+interface NetworkFault {
+  readonly hooks: Hooks;
+  hits: number;
+}
+
+const percentRule = must(
+  'a number greater than 0 and at most 100',
+  (value) => typeof value === 'number' && value > 0 && value <= 100,
+);
+
+/**
+ * Errors: `BAD_REQUEST` for an unknown member or option, and for network faults unless `nats` is `memory`.
+ *
+ * @example
+ * await using cut = await cluster.faults.partition('n2');
+ */
+export class ClusterFaults {
+  readonly #ports: FaultPorts;
+  readonly #active = new Set<NetworkFault>();
+  readonly #down = new Set<string>();
+  #isClosed = false;
+
+  /** @internal */
+  constructor(ports: FaultPorts) {
+    this.#ports = ports;
+  }
+
+  /** Disconnects a node or host from NATS. `in` drops only what it receives, and `out` only what it sends. */
+  async partition(name: string, options: { direction?: 'both' | 'in' | 'out' } = {}): Promise<ActiveFault> {
+    this.#member('partition', name);
+    fields({ direction: oneOf('both', 'in', 'out') })(options, 'faults.partition');
+    const { direction = 'both' } = options;
+    if (direction === 'both') return this.#inject({ connected: (client) => client !== name }, 1);
+    const isIn = direction === 'in';
+    return this.#inject({
+      onMessage: (from, to) => ((isIn ? to : from) === name ? 'drop' : undefined),
+      onWrite: (client) => (client === name ? (isIn ? 'loseReply' : 'loseRequest') : undefined),
+      onRead: (client) => (client === name ? 'lose' : undefined),
+      onWatch: (client) => (client === name && isIn ? { delayMs: WATCH_DELAY_MS } : undefined),
+    });
+  }
+
+  /** Powers off a simulated node with its containers. Healing boots it from its disk. */
+  async killNode(name: string): Promise<ActiveFault> {
+    return this.#kill(name, this.#member('killNode', name, 'node'));
+  }
+
+  /** Stops a host without a handover. Healing starts it again. */
+  async crashHost(name: string): Promise<ActiveFault> {
+    return this.#kill(name, this.#member('crashHost', name, 'host'));
+  }
+
+  async dropMessages(options: MessageFaultOptions = {}): Promise<ActiveFault> {
+    return this.#onMessages('dropMessages', options, 'drop');
+  }
+
+  async duplicateMessages(options: MessageFaultOptions = {}): Promise<ActiveFault> {
+    return this.#onMessages('duplicateMessages', options, { copies: 2, delayMs: 0 });
+  }
+
+  /** With a `percent` below 100, this also reorders messages. */
+  async delayMessages(delayMs: number, options: MessageFaultOptions = {}): Promise<ActiveFault> {
+    atLeast(1)(delayMs, 'faults.delayMessages.delayMs');
+    return this.#onMessages('delayMessages', options, { delayMs });
+  }
+
+  /** Writes are stored, but their acknowledgements are lost. */
+  async loseWriteAcks(options: { percent?: number } = {}): Promise<ActiveFault> {
+    fields({ percent: percentRule })(options, 'faults.loseWriteAcks');
+    const isDrawn = this.#chance(options.percent);
+    return this.#inject({ onWrite: () => (isDrawn() ? 'loseReply' : undefined) });
+  }
+
+  /** Reads and writes of the store time out. */
+  async storeOutage(): Promise<ActiveFault> {
+    return this.#inject({ onWrite: () => 'loseRequest', onRead: () => 'lose' });
+  }
+
+  /** @internal Ends network faults, so that the cluster can stop. */
+  close(): void {
+    this.#isClosed = true;
+    if (this.#active.size === 0) return;
+    this.#active.clear();
+    this.#install();
+  }
+
+  get #network(): MemoryNetwork {
+    return this.#ports.network ?? refuse('faults', 'network faults require startCluster({ nats: "memory" })');
+  }
+
+  #member(method: string, name: string, role?: Member['role']): Member {
+    const { members } = this.#ports;
+    const names = [...members].filter(([, member]) => !role || member.role === role).map(([key]) => key);
+    if (names.includes(name)) return members.get(name)!;
+    return refuse(
+      `faults.${method}`,
+      `unsupported target "${name}"; supported targets: ${names.join(', ') || 'none'}`,
+    );
+  }
+
+  #during(work: Promise<void>): Promise<void> {
+    return this.#ports.time?.during(work) ?? work;
+  }
+
+  #chance(percent = 100): () => boolean {
+    const { random } = this.#network;
+    return () => random.next() * 100 < percent;
+  }
+
+  #onMessages(method: string, options: MessageFaultOptions, fate: MessageFate): ActiveFault {
+    fields({ subject: text, percent: percentRule })(options, `faults.${method}`);
+    const pattern = options.subject ? `troupe.${this.#ports.cluster}.${options.subject}` : '>';
+    const isDrawn = this.#chance(options.percent);
+    return this.#inject({
+      onMessage: (_from, _to, subject) => (covers(pattern, subject) && isDrawn() ? fate : undefined),
+    });
+  }
+
+  async #kill(name: string, member: Member): Promise<ActiveFault> {
+    if (this.#down.has(name)) refuse('faults', `${name} is already down`);
+    this.#down.add(name);
+    await this.#during(member.kill());
+    return this.#handle({ hits: 1 }, async () => {
+      await this.#during(member.start());
+      this.#down.delete(name);
+    });
+  }
+
+  #inject(hooks: Hooks, hits = 0): ActiveFault {
+    const network = this.#network;
+    const fault = { hooks, hits };
+    this.#active.add(fault);
+    this.#install(network);
+    return this.#handle(fault, async () => {
+      this.#active.delete(fault);
+      this.#install(network);
+    });
+  }
+
+  #install(network = this.#network): void {
+    const faults = [...this.#active];
+    const first = <T>(ask: (hooks: Hooks) => T | undefined): T | undefined => {
+      for (const fault of faults) {
+        const fate = ask(fault.hooks);
+        if (fate === undefined) continue;
+        fault.hits += 1;
+        return fate;
+      }
+      return undefined;
+    };
+    const combined: NetworkFaults = {
+      connected: (client) => faults.every(({ hooks }) => hooks.connected?.(client) ?? true),
+      onMessage: (...args) => first((hooks) => hooks.onMessage?.(...args)) ?? 'deliver',
+      onWrite: (...args) => first((hooks) => hooks.onWrite?.(...args)) ?? 'ok',
+      onRead: (...args) => first((hooks) => hooks.onRead?.(...args)) ?? 'ok',
+      onWatch: (...args) => first((hooks) => hooks.onWatch?.(...args)) ?? 'ok',
+    };
+    network.faults = faults.length > 0 ? combined : {};
+    network.refresh();
+  }
+
+  #handle(fault: { readonly hits: number }, undo: () => Promise<void>): ActiveFault {
+    let healed: Promise<void> | undefined;
+    const heal = async (): Promise<void> => {
+      if (this.#isClosed) return;
+      // A host cannot start during a store outage, so a failed attempt can be repeated.
+      healed ??= undo().catch((error: unknown) => {
+        healed = undefined;
+        throw error;
+      });
+      await healed;
+    };
+    return {
+      get hits() {
+        return fault.hits;
+      },
+      heal,
+      [Symbol.asyncDispose]: heal,
+    };
+  }
+}
