@@ -3,10 +3,14 @@
 import { type ActorId, keyOf } from '../messaging/identity.ts';
 import { autoscalerKind } from '../schemas/autoscaler/kind.ts';
 import { hasCode } from '../schemas/errors.ts';
+import { apiServiceKind } from '../schemas/extension/api-service.ts';
+import { mutatingWebhookKind, validatingWebhookKind } from '../schemas/extension/webhook-configuration.ts';
+import { leaseKind } from '../schemas/lease.ts';
 import { limitRangeKind } from '../schemas/limit-range.ts';
 import { networkPolicyKind } from '../schemas/network-policy.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { resourceQuotaKind } from '../schemas/resource-quota.ts';
+import { podTemplateKind } from '../schemas/workload/template-kind.ts';
 import { RBAC_DEFINITIONS } from './access/roles.ts';
 import { ServiceAccount } from './account/actor.ts';
 import { CustomResourceDefinition } from './cluster/custom/actor.ts';
@@ -34,6 +38,7 @@ import { serviceActor } from './service/actor.ts';
 import { POOL_KEY, poolConfig, poolTextIn } from './service/balancer/config.ts';
 import { EndpointSlice, Endpoints } from './service/endpoints/actor.ts';
 import { firstService } from './service/first.ts';
+import { Ingress, IngressClass } from './service/ingress.ts';
 import {
   networksOf,
   rangesToSettle,
@@ -50,7 +55,7 @@ import { CronJob } from './workload/cron/actor.ts';
 import { DaemonSet } from './workload/daemon/actor.ts';
 import { Deployment } from './workload/deployment/actor.ts';
 import { Job } from './workload/job/actor.ts';
-import { ReplicaSet } from './workload/set/actor.ts';
+import { ReplicaSet, ReplicationController } from './workload/set/actor.ts';
 import { StatefulSet } from './workload/stateful/actor.ts';
 import { ControllerRevisions } from './workload/upkeep/history.ts';
 
@@ -73,8 +78,14 @@ function definitionsFor(
     serviceActor(ranges),
     Endpoints,
     EndpointSlice,
+    Ingress,
+    IngressClass,
+    passiveActor(leaseKind),
+    passiveActor(podTemplateKind),
+    ...[mutatingWebhookKind, validatingWebhookKind, apiServiceKind].map(passiveActor),
     Deployment,
     ReplicaSet,
+    ReplicationController,
     DaemonSet,
     Job,
     StatefulSet,

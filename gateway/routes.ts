@@ -4,7 +4,7 @@
 import createRouter from 'find-my-way';
 import type { Discovery } from '../messaging/client/discovery.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { KINDS, type Kind } from '../schemas/kinds.ts';
+import { type Kind, SERVED_KINDS } from '../schemas/kinds.ts';
 import type { Answer } from './answers.ts';
 import { groupDocument, groupsAnswer, resourcesDocument, versionDocument } from './discovery/documents.ts';
 import { resourcesFor } from './discovery/resources.ts';
@@ -39,7 +39,7 @@ export function routesOf(world: WatchWorld): Routes {
   on(['GET'], '/version', () => ({ value: versionDocument() }));
   const { kinds } = world.client;
   const served = async () => resourcesFor((await kinds.refresh()).all);
-  const core = resourcesFor(KINDS);
+  const core = resourcesFor(SERVED_KINDS);
   on(['GET'], '/api', ({ headers }) => groupsAnswer(core, true, headers.accept));
   on(['GET'], '/apis', async ({ headers }) => groupsAnswer(await served(), false, headers.accept));
   on(['GET'], '/apis/:group', async (_asked, { group }) => found(groupDocument(await served(), group!)));
@@ -47,7 +47,7 @@ export function routesOf(world: WatchWorld): Routes {
   on(['GET'], '/apis/:group/:version', async (_asked, { group, version }) =>
     found(resourcesDocument(await served(), `${group}/${version}`)),
   );
-  on(['GET'], '/openapi/v3', async () => ({ value: openapiIndex(KINDS, await discovered(kinds)) }));
+  on(['GET'], '/openapi/v3', async () => ({ value: openapiIndex(SERVED_KINDS, await discovered(kinds)) }));
   on(['GET'], '/openapi/v3/api/:version', ({ query }, { version }) => documentAnswer(kinds, version!, query));
   on(['GET'], '/openapi/v3/apis/:group/:version', ({ query }, { group, version }) =>
     documentAnswer(kinds, `${group}/${version}`, query),
@@ -84,7 +84,7 @@ export function routesOf(world: WatchWorld): Routes {
 }
 
 async function discovered(kinds: Discovery): Promise<Kind[]> {
-  return (await kinds.refresh()).all.filter((kind) => !KINDS.includes(kind));
+  return (await kinds.refresh()).all.filter((kind) => !SERVED_KINDS.includes(kind));
 }
 
 /** Its address changes with its content, so that clients may keep it. */
@@ -95,7 +95,7 @@ async function documentAnswer(
 ): Promise<Answer> {
   const custom = (await discovered(kinds)).filter(({ apiVersion }) => apiVersion === groupVersion);
   const described = await Promise.all(custom.map((kind) => kinds.withSchema(kind)));
-  const value = openapiOf(groupVersion, KINDS, described.flat());
+  const value = openapiOf(groupVersion, SERVED_KINDS, described.flat());
   if (!value) throw unserved();
   const headers = query.has('hash') ? { 'Cache-Control': 'public, max-age=31536000, immutable' } : undefined;
   return { value, headers };

@@ -1,5 +1,5 @@
-// The kind Event of v1: something that happened to an object, as `describe` shows it. Not to be confused with
-// the events of machines.
+// The kind Event, of v1 and events.k8s.io/v1: something that happened to an object, as `describe` shows it. Not to be
+// confused with the events of machines.
 
 import type * as t from 'io-ts';
 import { EVENT } from './columns/events.ts';
@@ -37,7 +37,33 @@ export const event = struct(
 
 export type Event = KubeObject & t.TypeOf<typeof event>;
 
-export const eventKind: Kind = {
+/** Fields of v1 that have another name in events.k8s.io. */
+const NEW_NAMES: ReadonlyMap<string, string> = new Map([
+  ['involvedObject', 'regarding'],
+  ['message', 'note'],
+  ['reportingComponent', 'reportingController'],
+  ['source', 'deprecatedSource'],
+  ['firstTimestamp', 'deprecatedFirstTimestamp'],
+  ['lastTimestamp', 'deprecatedLastTimestamp'],
+  ['count', 'deprecatedCount'],
+]);
+const CORE_NAMES: ReadonlyMap<string, string> = new Map([...NEW_NAMES].map(([core, name]) => [name, core]));
+
+function renamed<T extends object>(object: T, names: ReadonlyMap<string, string>): T {
+  return Object.fromEntries(
+    Object.entries(object).map(([name, value]) => [names.get(name) ?? name, value]),
+  ) as T;
+}
+
+const renamedPath = (path: string, names: ReadonlyMap<string, string>) =>
+  path.replace(/^\w+/, (name) => names.get(name) ?? name);
+const toCore = (object: KubeObject) => ({
+  involvedObject: {},
+  ...renamed(object, CORE_NAMES),
+  apiVersion: 'v1',
+});
+
+const core: Kind = {
   kind: 'Event',
   apiVersion: 'v1',
   plural: 'events',
@@ -61,4 +87,48 @@ export const eventKind: Kind = {
     'type',
   ],
   codec: meta(event, 'Something that happened to an object; kept for an hour.'),
+  // An Event is named after its object, and the name of a Role can contain colons.
+  nameErrors: (name) => (/[/%]|^\.\.?$/.test(name) ? ["may not be '.' or '..', or contain '/' or '%'"] : []),
+  convert: toCore,
+  storedField: (field) => (field === 'source' ? 'source.component' : field),
+  rules({ metadata, involvedObject, eventTime }: Event, findings) {
+    const namespace = involvedObject?.namespace ?? '';
+    if (!eventTime && (namespace || 'default') !== metadata.namespace)
+      findings.invalid('involvedObject.namespace', namespace, 'does not match event.namespace');
+  },
 };
+
+const grouped: Kind = {
+  ...core,
+  apiVersion: 'events.k8s.io/v1',
+  resource: 'events',
+  columns: EVENT.map((column) => ({
+    ...column,
+    cell: (object, nowMs) => column.cell(toCore(object), nowMs),
+  })),
+  selectableFields: core
+    .selectableFields!.filter((field) => field !== 'source')
+    .map((field) => renamedPath(field, NEW_NAMES)),
+  codec: meta(
+    struct('Event', renamed(event.required, NEW_NAMES), renamed(event.optional, NEW_NAMES)),
+    'An Event of v1 with other field names.',
+  ),
+  convert: (object) => ({ ...renamed(object, NEW_NAMES), apiVersion: 'events.k8s.io/v1' }),
+  storedField: (field) => renamedPath(field, CORE_NAMES),
+  rules(object: KubeObject, findings) {
+    // A stored Event may come from v1, which requires none of these.
+    if (object.metadata.creationTimestamp) return;
+    for (const field of [
+      'eventTime',
+      'type',
+      'reportingController',
+      'reportingInstance',
+      'action',
+      'reason',
+    ]) {
+      if (!object[field]) findings.required(field);
+    }
+  },
+};
+
+export const eventKind: Kind = { ...core, versions: [core, grouped] };

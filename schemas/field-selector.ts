@@ -32,7 +32,7 @@ export function parseFieldSelector(text: string, kind?: Kind): E.Either<TroupeEr
     if (kind !== undefined && !isSelectable(requirement.field, kind)) {
       return refuse(`${quote(requirement.field)} is not a known field selector: field label not supported`);
     }
-    requirements.push(requirement);
+    requirements.push({ ...requirement, field: kind?.storedField?.(requirement.field) ?? requirement.field });
   }
   return E.right(requirements);
 }

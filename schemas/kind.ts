@@ -27,8 +27,13 @@ export interface Kind {
   readonly status?: 'none' | 'writable' | 'inline';
   /** Present when the kind has the scale subresource. */
   readonly scale?: ScalePaths;
-  /** Of a custom kind: its served versions, its schema, and the revision of its definition. */
+  /** The served versions, the preferred one first. Each further version of a built-in kind sets `resource`. */
   readonly versions?: readonly Kind[];
+  /** Converts an object of another version to this one. Default: only `apiVersion` changes. */
+  readonly convert?: (object: any) => KubeObject;
+  /** Maps a field of `selectableFields` to its path in the stored version. */
+  readonly storedField?: (field: string) => string;
+  /** Of a custom kind: its schema, and the revision of its definition. */
   readonly jsonSchema?: JsonSchema;
   readonly revision?: number;
   /** Returned with every write, for a deprecated version. */
@@ -70,9 +75,9 @@ export function resourceOf({ resource, plural }: Kind): string {
   return resource ?? plural;
 }
 
-/** The object in a version of its kind. Versions differ only in `apiVersion`, as with the conversion strategy None. */
-export function inVersion(object: KubeObject, { apiVersion }: Kind): KubeObject {
-  return object.apiVersion === apiVersion ? object : { ...object, apiVersion };
+/** The object in a version of its kind. */
+export function inVersion(object: KubeObject, { apiVersion, convert }: Kind): KubeObject {
+  return object.apiVersion === apiVersion ? object : (convert?.(object) ?? { ...object, apiVersion });
 }
 
 export type { KubeObject };

@@ -4,10 +4,14 @@ import { RBAC_KINDS } from './access/rbac.ts';
 import { autoscalerKind } from './autoscaler/kind.ts';
 import { configMapKind } from './config-map.ts';
 import { definitionKind } from './custom/definition.ts';
+import { versionedPlural } from './discovery.ts';
 import { disruptionBudgetKind } from './disruption-budget.ts';
 import { eventKind } from './event.ts';
+import { apiServiceKind } from './extension/api-service.ts';
+import { mutatingWebhookKind, validatingWebhookKind } from './extension/webhook-configuration.ts';
 import type { Kind } from './kind.ts';
 import { groupOf, resourceOf } from './kind.ts';
+import { leaseKind } from './lease.ts';
 import { limitRangeKind } from './limit-range.ts';
 import { namespaceKind } from './namespace.ts';
 import { networkPolicyKind } from './network-policy.ts';
@@ -19,6 +23,8 @@ import { resourceQuotaKind } from './resource-quota.ts';
 import { secretKind } from './secret.ts';
 import { endpointSliceKind } from './service/endpoint-slice.ts';
 import { endpointsKind } from './service/endpoints.ts';
+import { ingressKind } from './service/ingress.ts';
+import { ingressClassKind } from './service/ingress-class.ts';
 import { serviceKind } from './service/kind.ts';
 import { serviceAccountKind } from './service-account.ts';
 import { claimKind } from './volume/claim.ts';
@@ -33,7 +39,9 @@ import { daemonSetKind } from './workload/daemon-set.ts';
 import { deploymentKind } from './workload/deployment.ts';
 import { jobKind } from './workload/job.ts';
 import { replicaSetKind } from './workload/replica-set.ts';
+import { replicationControllerKind } from './workload/replication-controller.ts';
 import { statefulSetKind } from './workload/stateful-set.ts';
+import { podTemplateKind } from './workload/template-kind.ts';
 
 export type { Kind } from './kind.ts';
 
@@ -57,6 +65,14 @@ export const KINDS: readonly Kind[] = [
   statefulSetKind,
   controllerRevisionKind,
   cronJobKind,
+  leaseKind,
+  podTemplateKind,
+  mutatingWebhookKind,
+  validatingWebhookKind,
+  apiServiceKind,
+  ingressKind,
+  ingressClassKind,
+  replicationControllerKind,
   autoscalerKind,
   limitRangeKind,
   networkPolicyKind,
@@ -69,6 +85,15 @@ export const KINDS: readonly Kind[] = [
   snapshotClassKind,
   ...RBAC_KINDS,
   definitionKind,
+];
+
+/** The built-in kinds as clients address them: `KINDS`, and their other versions under versioned plurals. */
+export const SERVED_KINDS: readonly Kind[] = [
+  ...KINDS,
+  ...KINDS.flatMap(({ versions = [] }) => versions.slice(1)).map((kind) => ({
+    ...kind,
+    plural: versionedPlural(kind),
+  })),
 ];
 
 /** Where a word is ambiguous, the kind that is listed first wins. */
@@ -108,7 +133,7 @@ export class KindTable {
   }
 }
 
-export const BUILT_IN = new KindTable(KINDS);
+export const BUILT_IN = new KindTable(SERVED_KINDS);
 
 /**
  * `pods`, `pod`, `po`, each alone and with group or version: `pods.v1`, `deployments.apps`,

@@ -164,3 +164,14 @@ export function checkLabelSelector(
 }
 
 export { type FieldSelector, matchesFields, parseFieldSelector } from './field-selector.ts';
+
+/** An object's `spec.selector` as a label selector. That of a ReplicationController is a plain map. */
+export function labelSelectorIn({
+  kind,
+  spec,
+}: {
+  kind?: string;
+  spec?: Record<string, any>;
+}): LabelSelector | undefined {
+  return kind === 'ReplicationController' ? { matchLabels: spec?.selector } : spec?.selector;
+}

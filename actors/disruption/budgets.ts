@@ -1,15 +1,15 @@
 // Counts the pods that a PodDisruptionBudget selects, for its machine.
 import type { AnyEventObject } from 'xstate';
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
-import type { BudgetSpec } from '../../schemas/disruption-budget.ts';
 import { findKind } from '../../schemas/kinds.ts';
 import type { KubeObject, OwnerReference } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { controllerOf } from '../../schemas/owner.ts';
 import { podKind } from '../../schemas/pod/kind.ts';
-import { NOTHING, type Selector, selectorOf } from '../../schemas/selector.ts';
+import { labelSelectorIn, NOTHING, type Selector, selectorOf } from '../../schemas/selector.ts';
 import { deploymentKind } from '../../schemas/workload/deployment.ts';
 import { replicaSetKind } from '../../schemas/workload/replica-set.ts';
+import { replicationControllerKind } from '../../schemas/workload/replication-controller.ts';
 import { statefulSetKind } from '../../schemas/workload/stateful-set.ts';
 import type { ObserveScope } from '../kernel/dispatch/observation.ts';
 import { summarize, ViewIndex } from '../kernel/dispatch/view-index.ts';
@@ -38,7 +38,7 @@ const pods: SelectorWatch = { kind: podKind, selector: selectorIn, summary: podS
 
 export const WATCHES: readonly Watch[] = [
   pods,
-  ...[deploymentKind, replicaSetKind, statefulSetKind].map(
+  ...[deploymentKind, replicaSetKind, replicationControllerKind, statefulSetKind].map(
     (kind): Watch => ({
       kind,
       summary: scaleSummary,
@@ -100,9 +100,9 @@ function podOf(pod: KubeObject): KnownPod {
 }
 
 /** A selector that cannot be read selects nothing; the rules keep such a one out. */
-export function selectorIn({ spec }: Pick<KubeObject, 'spec'>): Selector {
+export function selectorIn(object: Pick<KubeObject, 'spec'>): Selector {
   try {
-    return orThrow(selectorOf((spec as BudgetSpec | undefined)?.selector));
+    return orThrow(selectorOf(labelSelectorIn(object)));
   } catch {
     return NOTHING;
   }

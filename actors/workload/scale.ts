@@ -7,7 +7,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { REPLICAS, type ScalePaths } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
-import { formatSelector, selectorOf } from '../../schemas/selector.ts';
+import { formatSelector, labelSelectorIn, selectorOf } from '../../schemas/selector.ts';
 import { notFound } from '../kernel/api/verbs.ts';
 import type { OwnVerb } from '../kernel/registry/definition.ts';
 import { decodeRecord, present } from '../kernel/store/record.ts';
@@ -71,7 +71,12 @@ function scaleOf(object: KubeObject, paths: ScalePaths): KubeObject {
     spec: { replicas },
     status: {
       replicas: current,
-      selector: typeof selector === 'object' ? formatSelector(orThrow(selectorOf(selector))) : selector,
+      selector:
+        typeof selector === 'object'
+          ? formatSelector(
+              orThrow(selectorOf(object.apiVersion === 'v1' ? labelSelectorIn(object) : selector)),
+            )
+          : selector,
     },
   };
 }

@@ -151,6 +151,7 @@ async function pageOf(
       describeDeployment(page, object as Deployment, await setsOf(client, object as Deployment), events);
       break;
     case 'replicasets':
+    case 'replicationcontrollers':
       describeReplicaSet(page, object as ReplicaSet, await podsBeside(client, object), events);
       break;
     case 'daemonsets':

@@ -55,7 +55,15 @@ export async function reached(
   return plural === 'services' ? { pod, service: object as Service } : { pod };
 }
 
-const SELECTING = ['services', 'deployments', 'replicasets', 'daemonsets', 'statefulsets', 'jobs'];
+const SELECTING = [
+  'services',
+  'deployments',
+  'replicasets',
+  'replicationcontrollers',
+  'daemonsets',
+  'statefulsets',
+  'jobs',
+];
 
 export function selectsPods(plural: string): boolean {
   return SELECTING.includes(plural);

@@ -2,6 +2,7 @@
 import type { Client } from '../../messaging/client/index.ts';
 import type { ApiAnswer } from '../../messaging/client/request.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { kindOf } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ValueAnswer } from '../answers.ts';
 import type { GatewayLimits } from '../limits.ts';
@@ -28,7 +29,7 @@ export async function patchObject(
   const send = (body: unknown, resourceVersion?: string): Promise<ApiAnswer> =>
     door.ask('patch', target.id, { body, options: { ...options, resourceVersion } });
   if (type === MERGE) return written(asked, target, await send(patch, versionIn(patch)));
-  if (target.kind.resource && type.includes('strategic')) {
+  if (target.kind.resource && !kindOf(target.kind) && type.includes('strategic')) {
     throw new TroupeError('UNSUPPORTED_MEDIA', 'custom resources do not support strategic merge patches');
   }
   if (type === APPLY) {

@@ -2,7 +2,7 @@
 
 import { DISCOVERY, discoveredKind, type KindSummary } from '../../schemas/discovery.ts';
 import { hasCode } from '../../schemas/errors.ts';
-import { BUILT_IN, KINDS, type Kind, KindTable } from '../../schemas/kinds.ts';
+import { BUILT_IN, type Kind, KindTable, SERVED_KINDS } from '../../schemas/kinds.ts';
 import { ask, type Requester } from './request.ts';
 import { kindNamed } from './target.ts';
 
@@ -23,7 +23,9 @@ export class Discovery {
     const items = await this.#ask('');
     const text = JSON.stringify(items);
     const table =
-      text === this.#known.text ? this.#known.table : new KindTable([...KINDS, ...items.map(discoveredKind)]);
+      text === this.#known.text
+        ? this.#known.table
+        : new KindTable([...SERVED_KINDS, ...items.map(discoveredKind)]);
     this.#known = { text, table, at: this.#requester.clock.monotonic() };
     return table;
   }

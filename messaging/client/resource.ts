@@ -48,6 +48,7 @@ interface Refs {
   deployments: ScalableRef<Kinds['deployments']> & { readonly rollout: Rollout<Kinds['deployments']> };
   statefulsets: ScalableRef<Kinds['statefulsets']> & SetRollout<'statefulsets'>;
   daemonsets: ObjectRef<Kinds['daemonsets']> & SetRollout<'daemonsets'>;
+  replicationcontrollers: ScalableRef<Kinds['replicationcontrollers']>;
   replicasets: ScalableRef<Kinds['replicasets']>;
 }
 

@@ -2,7 +2,7 @@
 import type { KubeObject } from '../object.ts';
 import { orThrow } from '../or-throw.ts';
 import { controllerOf } from '../owner.ts';
-import { formatSelector, selectorOf } from '../selector.ts';
+import { formatSelector, labelSelectorIn, selectorOf } from '../selector.ts';
 import type { ControllerRevision } from '../workload/controller-revision.ts';
 import type { CronJob, CronJobSpec } from '../workload/cron-job.ts';
 import type { DaemonSet } from '../workload/daemon-set.ts';
@@ -14,8 +14,8 @@ import type { StatefulSet } from '../workload/stateful-set.ts';
 import { ageOf, humanDuration } from './age.ts';
 import type { Column } from './column.ts';
 
-export function selectorText({ spec }: KubeObject): string {
-  return formatSelector(orThrow(selectorOf((spec as unknown as Replicated).selector))) || '<none>';
+export function selectorText(object: KubeObject): string {
+  return formatSelector(orThrow(selectorOf(labelSelectorIn(object)))) || '<none>';
 }
 
 const containersOf = ({ spec }: KubeObject) => {

@@ -73,11 +73,11 @@ function celEnvironment(): CelEnv {
 }
 
 /** Throws for bad syntax, and for a variable, function or field that does not exist. */
-export function compile(text: string, schema: JsonSchema): Program {
+export function compile(text: string, schema: JsonSchema, names = ['self', 'oldSelf']): Program {
   const { cel } = libraries();
   const parsed = cel.parse(text);
   const analysis = new Analysis();
-  analysis.visit(parsed.expr!, new Map(Object.entries({ self: schema, oldSelf: schema })));
+  analysis.visit(parsed.expr!, new Map(names.map((name) => [name, schema])));
   const evaluate = cel.plan(celEnvironment(), parsed);
   return {
     isTransition: analysis.readsOld,

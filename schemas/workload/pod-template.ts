@@ -57,7 +57,7 @@ export function replicatedDefaults(spec: { replicas?: number; template: PodTempl
 export function checkReplicated(
   spec: Replicated,
   findings: Findings,
-  kind: 'ReplicaSet' | 'DaemonSet' | 'StatefulSet' = 'ReplicaSet',
+  kind: 'ReplicaSet' | 'ReplicationController' | 'DaemonSet' | 'StatefulSet' = 'ReplicaSet',
 ): void {
   const { replicas = 1, minReadySeconds = 0, selector, template } = spec;
   if (replicas < 0) findings.invalid('spec.replicas', replicas, NOT_NEGATIVE);

@@ -26,7 +26,7 @@ const condition = struct(
   { lastTransitionTime: time, message: text, reason: text },
 );
 
-const replicaSetStatus = struct(
+export const replicaSetStatus = struct(
   'ReplicaSetStatus',
   {},
   {

@@ -4,7 +4,7 @@ import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import { findObject } from '../admission/helpers.ts';
+import { findObject } from '../admission/objects.ts';
 import type { AdmissionPlugin } from '../admission/plugin.ts';
 import type { View } from '../store/view.ts';
 

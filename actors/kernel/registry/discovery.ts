@@ -8,7 +8,10 @@ import type { Kind } from '../../../schemas/kind.ts';
 import { kindOf } from '../../../schemas/kinds.ts';
 import type { Registry } from './registry.ts';
 
-const servedIn = (registry: Registry) => registry.all.flatMap(({ kind }) => kind.versions ?? kind);
+const servedIn = (registry: Registry) => [
+  ...eventKind.versions!,
+  ...registry.all.flatMap(({ kind }) => kind.versions ?? kind),
+];
 
 /**
  * A custom kind answers to `orders_v1_example_dev`, to `orders_example_dev`, and to `orders` unless that is taken.

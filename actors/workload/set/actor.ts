@@ -1,7 +1,8 @@
-// The ReplicaSet kind.
+// The ReplicaSet and ReplicationController kinds, which share one machine.
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
-import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { replicationControllerKind } from '../../../schemas/workload/replication-controller.ts';
+import { defineKind, type KindOptions } from '../../kernel/registry/define-kind.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
 import { limitReplicas } from '../limits.ts';
 import { end, makePods, podOf } from '../pods.ts';
@@ -11,8 +12,7 @@ import { replicaSetMachine, stateFor } from './machine.ts';
 import { adoption, observePods, podSummary } from './observe.ts';
 import { setStatus } from './status.ts';
 
-export const ReplicaSet = defineKind({
-  schema: replicaSetKind,
+const shared: Omit<KindOptions<typeof replicaSetMachine>, 'schema'> = {
   machine: replicaSetMachine,
   events: SetTold,
   owns: [{ kind: podKind, summary: podSummary }],
@@ -26,8 +26,23 @@ export const ReplicaSet = defineKind({
     },
     deletePods: end,
   },
-  status: setStatus,
   verbs: { scale },
+};
+
+export const ReplicationController = defineKind({
+  ...shared,
+  schema: replicationControllerKind,
+  status(state) {
+    const { terminatingReplicas: _, ...status } = setStatus(state);
+    return status;
+  },
+  checkLimits: limitReplicas(replicationControllerKind),
+});
+
+export const ReplicaSet = defineKind({
+  ...shared,
+  schema: replicaSetKind,
+  status: setStatus,
   checkLimits: limitReplicas(replicaSetKind),
   upgrades: [
     renameStates({

@@ -1,12 +1,18 @@
 // Typed handles, through the public exports. The type check of `npm test` verifies the lines with @ts-expect-error.
 import type { V1Deployment } from '@kubernetes/client-node';
+import type {
+  MutatingWebhookConfiguration,
+  ValidatingWebhookConfiguration,
+} from 'kubernetes-types/admissionregistration/v1.js';
 import type * as extensions from 'kubernetes-types/apiextensions/v1.js';
 import type * as apps from 'kubernetes-types/apps/v1.js';
 import type * as autoscaling from 'kubernetes-types/autoscaling/v2.js';
 import type * as batch from 'kubernetes-types/batch/v1.js';
+import type { Lease } from 'kubernetes-types/coordination/v1.js';
 import type * as core from 'kubernetes-types/core/v1.js';
 import type * as discovery from 'kubernetes-types/discovery/v1.js';
 import type * as networking from 'kubernetes-types/networking/v1.js';
+import type { Ingress, IngressClass } from 'kubernetes-types/networking/v1.js';
 import type * as policy from 'kubernetes-types/policy/v1.js';
 import type * as scheduling from 'kubernetes-types/scheduling/v1.js';
 import type * as storage from 'kubernetes-types/storage/v1.js';
@@ -43,6 +49,14 @@ test('every built-in kind has a handle, which accepts the type from kubernetes-t
     customresourcedefinitions: {} as extensions.CustomResourceDefinition,
     daemonsets: {} as apps.DaemonSet,
     deployments: {} as apps.Deployment,
+    apiservices: {},
+    ingressclasses: {} as IngressClass,
+    ingresses: {} as Ingress,
+    leases: {} as Lease,
+    podtemplates: {} as core.PodTemplate,
+    replicationcontrollers: {} as core.ReplicationController,
+    mutatingwebhookconfigurations: {} as MutatingWebhookConfiguration,
+    validatingwebhookconfigurations: {} as ValidatingWebhookConfiguration,
     endpoints: {} as core.Endpoints,
     endpointslices: {} as discovery.EndpointSlice,
     events: {} as core.Event,

@@ -47,7 +47,7 @@ describe('the tables of field numbers', () => {
   test('have every kind that is served, except those that kubectl sends only as JSON', () => {
     const missing = KINDS.filter(({ apiVersion, kind }) => !GROUPS.get(apiVersion)?.has(kind));
     expect(new Set(missing.map(({ apiVersion }) => apiVersion))).toEqual(
-      new Set(['apiextensions.k8s.io/v1', 'snapshot.storage.k8s.io/v1']),
+      new Set(['apiextensions.k8s.io/v1', 'apiregistration.k8s.io/v1', 'snapshot.storage.k8s.io/v1']),
     );
   });
 
