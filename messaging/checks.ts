@@ -19,6 +19,7 @@ const KEY = /^[-/_=A-Za-z0-9]+(\.[-/_=A-Za-z0-9]+)*$/;
 const FILTER = /^(>|([-/_=A-Za-z0-9]+|\*)(\.([-/_=A-Za-z0-9]+|\*))*(\.>)?)$/;
 const BUCKET = /^[A-Za-z0-9_-]+$/;
 const SUBJECT = /^[^\s.]+(\.[^\s.]+)*$/;
+const WILDCARD = /(^|\.)[*>](\.|$)/;
 const HEADER_NAME = /^[!-9;-~]+$/;
 
 export function checkKey(key: string): void {
@@ -45,7 +46,9 @@ export function checkSubject(subject: string): void {
 }
 
 function isPlain(subject: string): boolean {
-  return SUBJECT.test(subject) && !/(^|\.)[*>](\.|$)/.test(subject);
+  return (
+    SUBJECT.test(subject) && !((subject.includes('*') || subject.includes('>')) && WILDCARD.test(subject))
+  );
 }
 
 /** Room for what is put behind a reply subject, such as `.cancel`. */

@@ -50,11 +50,12 @@ export const HEADER = {
   serviceErrorCode: 'Nats-Service-Error-Code',
 } as const;
 
-const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
+/** Small results share Node's buffer pool, which is much cheaper than an allocation each. Copy them to keep them. */
 export function encode(value: unknown): Uint8Array {
-  return encoder.encode(JSON.stringify(value));
+  const { buffer, byteOffset, length } = Buffer.from(JSON.stringify(value) ?? '');
+  return new Uint8Array(buffer, byteOffset, length);
 }
 
 /** Parses JSON; anything else is `BAD_REQUEST`. Empty data is undefined. */

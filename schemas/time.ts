@@ -12,7 +12,8 @@ export function timestamp(ms: number): string {
 
 /** RFC 3339 in UTC with milliseconds, as in facts. */
 export function preciseTimestamp(ms: number): string {
-  return new Date(ms).toISOString();
+  const millis = Math.floor(ms) - Math.floor(ms / 1_000) * 1_000;
+  return `${timestamp(ms).slice(0, -1)}.${String(millis).padStart(3, '0')}Z`;
 }
 
 /** Epoch milliseconds of an RFC 3339 text; undefined when it is none. */

@@ -216,13 +216,14 @@ export class Attachment {
   }
 
   #entry(message: Msg, revision: number, createdAt: number): Entry {
-    const { headers } = message;
+    // Only an empty message can be a delete marker, and parsing headers is costly.
+    const headers = message.data.length === 0 ? message.headers : undefined;
     const kind = headers?.get('KV-Operation');
     const deleted = kind === 'DEL' || kind === 'PURGE' || headers?.has('Nats-Marker-Reason') === true;
     return {
       key: message.subject.slice(this.#input.prefix.length),
       // A copy: what arrived is a window into a larger buffer that would stay alive with it.
-      value: deleted ? EMPTY : message.data.slice(),
+      value: deleted ? EMPTY : new Uint8Array(message.data),
       revision,
       operation: deleted ? 'delete' : 'put',
       createdAt,

@@ -1,6 +1,7 @@
-// The client's own way to a server, but for attempts that come to nothing: version 3.4 leaves their sockets open for as
-// long as the server says nothing, and with them the process. Version 3.5 ends them, and needs Node 22.
+// The NATS client's transport with two changes. It batches the writes of one event loop turn into one system call. And
+// it closes the sockets of abandoned attempts, which version 3.4 leaves open; version 3.5 fixes that but needs Node 22.
 import { createConnection, type Socket } from 'node:net';
+import { setImmediate } from 'node:timers';
 import {
   type ConnectionOptions,
   type NatsConnection,
@@ -8,6 +9,9 @@ import {
   setTransportFactory,
 } from '@nats-io/transport-node';
 import { NodeTransport, nodeResolveHost } from '@nats-io/transport-node/lib/node_transport.js';
+
+/** A batch of this size is sent at once, so that the server can work while a long turn continues. */
+const BATCH_BYTES = 32 * 1024;
 
 /** As the client's own `connect`, which knows what `options` mean. */
 export function connect(options: ConnectionOptions): Promise<NatsConnection> {
@@ -30,6 +34,17 @@ function newTransport(): NodeTransport {
         socket.once('error', reject);
         socket.once('close', () => reject(new Error('the connection attempt was aborted')));
       });
+    }
+
+    override send(frame: Uint8Array): void {
+      const { socket } = this;
+      if (this.isClosed || !socket) return;
+      if (socket.writableCorked === 0) {
+        socket.cork();
+        setImmediate(() => socket.uncork());
+      }
+      socket.write(frame);
+      if (socket.writableLength >= BATCH_BYTES) socket.uncork();
     }
 
     override close(error?: Error): Promise<void> {

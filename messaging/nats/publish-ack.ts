@@ -15,10 +15,11 @@ export function isStrayAck(reply: Msg, subject: string, headers: Headers | undef
   return headers?.['Nats-Msg-Id'] === undefined && subject.split('.')[2] !== 'svc';
 }
 
-function isPublishAck({ data, headers }: Msg): boolean {
-  if (headers || data.length > MAX_ACK_BYTES) return false;
+function isPublishAck(reply: Msg): boolean {
+  const { data } = reply;
+  if (data.length > MAX_ACK_BYTES) return false;
   const text = Buffer.from(data.buffer, data.byteOffset, data.length).toString('latin1');
-  if (!ACK_START.test(text)) return false;
+  if (!ACK_START.test(text) || reply.headers) return false;
   try {
     const body = JSON.parse(text) as Record<string, unknown>;
     const hasPosition = typeof body.stream === 'string' && typeof body.seq === 'number';

@@ -1,5 +1,5 @@
 // Chance from the operating system behind the Random port; good enough for secrets.
-import { randomBytes, randomInt, randomUUID } from 'node:crypto';
+import { randomInt, randomUUID } from 'node:crypto';
 import type { Random } from '../ports.ts';
 
 const LETTERS = 'abcdefghijklmnopqrstuvwxyz0123456789';
@@ -7,7 +7,7 @@ const MAX_BELOW = 2 ** 48 - 1;
 
 export function systemRandom(): Random {
   const random: Random = {
-    next: () => randomBytes(6).readUIntBE(0, 6) / 2 ** 48,
+    next: () => randomInt(MAX_BELOW) / MAX_BELOW,
     below: (bound) => (bound <= 1 ? 0 : randomInt(Math.min(bound, MAX_BELOW))),
     uuid: () => randomUUID(),
     token(length) {

@@ -19,6 +19,8 @@ interface Entry {
 
 /** Idle activations are looked for this often. */
 const SWEEP_MS = 15_000;
+/** Settled activations that a burst may leave in memory. Older ones are loaded again when needed. */
+const MAX_RESTING = 1_000;
 
 export class Catalog {
   private readonly host: ActivationHost;
@@ -30,6 +32,7 @@ export class Catalog {
   /** Who waits for the activations of a shard to finish. */
   private readonly waiting = new Map<number, () => void>();
   private sweeper: Timer | undefined;
+  private trimAtSize = 2 * MAX_RESTING;
 
   constructor(host: ActivationHost, clock: Clock, registry: Registry) {
     this.host = host;
@@ -77,6 +80,7 @@ export class Catalog {
       // The view of this host may not show a new CustomResourceDefinition yet, so the sender retries.
       throw new TroupeError(isCustomPlural(id.plural) ? 'UNAVAILABLE' : 'UNSUPPORTED', message);
     }
+    if (this.activations.size >= this.trimAtSize) this.trim();
     const activation = new Activation(id, kind.definition, kind.stepper, kind.limits, this.host);
     this.activations.set(key, activation);
     this.shardmates(activation).add(activation);
@@ -105,7 +109,7 @@ export class Catalog {
 
   /** An activation has nothing more to do for now. */
   rested({ id }: Pick<Activation, 'id'>): void {
-    this.waiting.get(shardOf(id, this.host.limits.shards))?.();
+    if (this.waiting.size > 0) this.waiting.get(shardOf(id, this.host.limits.shards))?.();
   }
 
   private end(activation: Activation): void {
@@ -131,7 +135,16 @@ export class Catalog {
     this.byShard.clear();
   }
 
+  /** Ends the least recently used of the settled activations. */
+  private trim(): void {
+    const resting = [...this.activations.values()].filter(({ idle, settled }) => idle && settled);
+    resting.sort((left, right) => right.usedAt - left.usedAt);
+    for (const activation of resting.slice(MAX_RESTING)) this.end(activation);
+    this.trimAtSize = this.activations.size + MAX_RESTING;
+  }
+
   private sweep(): void {
+    this.trimAtSize = 2 * MAX_RESTING;
     this.sweeper = undefined;
     const now = this.clock.monotonic();
     for (const activation of this.activations.values()) {

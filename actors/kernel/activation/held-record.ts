@@ -69,7 +69,10 @@ export class HeldRecord {
   async store(record: ActorRecord): Promise<number> {
     const readable = this.host.readableByAll(this.id.plural);
     const version = Math.min(Math.max(this.storedVersion, readable), newestVersion(this.definition));
-    const stored = encodeRecord(downgraded(record, this.definition, version));
+    const versioned = downgraded(record, this.definition, version);
+    const stored = encodeRecord(versioned);
+    // A user's machine might modify its context later.
+    if (!this.definition.isHosted) this.host.view.expect(this.key, stored, versioned);
     const revision = await this.host.bucket.update(this.key, stored, this.revision || NEVER);
     this.storedVersion = version;
     return revision;

@@ -10,7 +10,8 @@ export class ViewEntry {
   private readonly value: Uint8Array;
   private decoded: ActorRecord | undefined;
 
-  constructor(entry: Entry) {
+  constructor(entry: Entry, decoded?: ActorRecord) {
+    this.decoded = decoded;
     this.key = entry.key;
     this.revision = entry.revision;
     this.createdAt = entry.createdAt;

@@ -8,10 +8,14 @@ import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { backOff, KERNEL_LIMITS } from '../limits.ts';
 import { Backlog, type PastChange } from './backlog.ts';
 import { type ChangeListener, ChangeListeners } from './change-listeners.ts';
+import { Recent } from './recent.ts';
+import type { ActorRecord } from './record.ts';
 import { type Change, ViewEntry } from './view-entry.ts';
 
 const FIRST_RETRY_MS = 100;
 const MOST_RETRY_MS = 5_000;
+/** Stored size of the records that stay decoded because they are likely to change again soon. */
+const DECODED_BYTES = 4 * 1024 * 1024;
 
 export interface ViewOptions {
   readonly bucket: Pick<Bucket, 'name' | 'watch'>;
@@ -31,6 +35,8 @@ export class View {
   private readonly stopping = new AbortController();
   private readonly gapListeners = new Set<() => void>();
   private readonly backlog: Backlog;
+  private readonly decoded = new Recent<ViewEntry>(DECODED_BYTES, (entry) => entry.compact());
+  private readonly ownWrites = new Recent<{ value: Uint8Array; record: ActorRecord }>(DECODED_BYTES);
   private latest = 0;
   private whole = false;
 
@@ -81,6 +87,11 @@ export class View {
 
   count(plural: string): number {
     return this.kinds.get(plural)?.size ?? 0;
+  }
+
+  /** Announces a write of this process. If the watcher delivers exactly these bytes, they need no decoding. */
+  expect(key: string, value: Uint8Array, record: ActorRecord): void {
+    this.ownWrites.set(key, { value, record }, value.length);
   }
 
   /** Everything, of all kinds. */
@@ -221,7 +232,11 @@ export class View {
   private read(entry: Entry): ViewEntry | undefined {
     try {
       idOfKey(entry.key);
-      const seen = new ViewEntry(entry);
+      const own = this.ownWrites.take(entry.key);
+      const seen = new ViewEntry(
+        entry,
+        own && Buffer.compare(own.value, entry.value) === 0 ? own.record : undefined,
+      );
       const { object, actor } = seen.record;
       if (isObject(object.metadata) && isObject(actor)) return seen;
     } catch {
@@ -248,8 +263,12 @@ export class View {
         });
       }
     }
-    change.before?.compact();
-    change.now?.compact();
+    before?.compact();
+    if (now && this.whole) this.decoded.set(key, now, now.sizeBytes);
+    else {
+      this.decoded.take(key);
+      now?.compact();
+    }
   }
 
   /** After a watch that began anew: what it did not show is no longer there. */

@@ -1,0 +1,31 @@
+// The most recent values by key, within a budget of bytes. Two generations make eviction free of per-key bookkeeping.
+
+export class Recent<T> {
+  private readonly generationBytes: number;
+  private readonly onEvict: ((value: T) => void) | undefined;
+  private young = new Map<string, T>();
+  private old = new Map<string, T>();
+  private bytes = 0;
+
+  constructor(maxBytes: number, onEvict?: (value: T) => void) {
+    this.generationBytes = maxBytes / 2;
+    this.onEvict = onEvict;
+  }
+
+  set(key: string, value: T, sizeBytes: number): void {
+    this.old.delete(key);
+    this.young.set(key, value);
+    this.bytes += sizeBytes;
+    if (this.bytes <= this.generationBytes) return;
+    if (this.onEvict) this.old.forEach(this.onEvict);
+    [this.old, this.young, this.bytes] = [this.young, new Map(), 0];
+  }
+
+  /** Removes the value of a key and returns it. */
+  take(key: string): T | undefined {
+    const generation = this.young.has(key) ? this.young : this.old;
+    const value = generation.get(key);
+    generation.delete(key);
+    return value;
+  }
+}
