@@ -32,6 +32,8 @@ export class Findings {
   readonly causes: Cause[] = [];
   /** Paths of fields that no codec knows. */
   readonly unknown: string[] = [];
+  /** Returned to the client with a successful write. Each starts with a field path. */
+  readonly warnings: string[] = [];
   /** A value has the wrong type, so the rules that look at values cannot run. */
   mistyped = false;
   private readonly confidential: readonly string[];
@@ -96,8 +98,21 @@ export class Findings {
     if (this.unknown.length < MAX_LISTED) this.unknown.push(field);
   }
 
+  warn(text: string): void {
+    if (this.warnings.length < MAX_LISTED && !this.warnings.includes(text)) this.warnings.push(text);
+  }
+
+  /** True if `other` has each of these causes too. Size errors do not quote the value, so they never match. */
+  isCoveredBy(other: Findings): boolean {
+    const isKnown = ({ reason, field, message }: Cause) =>
+      reason !== 'FieldValueTooLong' &&
+      other.causes.some((old) => old.field === field && old.message === message);
+    return this.causes.length < MAX_LISTED && this.causes.every(isKnown);
+  }
+
   /** Takes in what was found in a part of the object, which stands at `path`. */
-  include(path: string, { causes }: Findings): void {
+  include(path: string, { causes, warnings }: Findings): void {
+    for (const text of warnings) this.warn(child(path, text));
     for (const { reason, field, message } of causes) this.add(reason, child(path, field), message);
   }
 

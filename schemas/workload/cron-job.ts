@@ -11,9 +11,9 @@ import { type KubeObject, objectOf, templateMeta } from '../object.ts';
 import { objectReference } from '../references.ts';
 import { choice, flag, int32, int64, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
-import { checkJobSpec, fillJobSpec } from './job-rules.ts';
+import { checkJobSpec, fillJobTemplate } from './job-rules.ts';
 import { jobSpec } from './job-spec.ts';
-import { isTimeZone, scheduleError } from './schedule.ts';
+import { checkSchedule, isTimeZone } from './schedule.ts';
 
 /** Its Jobs are called like it, with a hyphen and ten digits behind. */
 const MAX_NAME = 52;
@@ -24,7 +24,7 @@ const cronJobSpec = struct(
   'CronJobSpec',
   {
     jobTemplate: meta(jobTemplate, 'Template for each Job.'),
-    schedule: meta(text, 'As `0 3 * * MON`.'),
+    schedule: meta(text, 'A cron schedule, such as `0 3 * * MON`, `@daily` or `@every 90m`.'),
   },
   {
     concurrencyPolicy: meta(choice('Allow', 'Forbid', 'Replace'), {
@@ -76,7 +76,7 @@ function fillCronJob(cronJob: CronJob): CronJob {
   spec.suspend ??= false;
   spec.successfulJobsHistoryLimit ??= 3;
   spec.failedJobsHistoryLimit ??= 1;
-  fillJobSpec(spec.jobTemplate.spec);
+  fillJobTemplate(spec.jobTemplate.spec);
   return cronJob;
 }
 
@@ -85,8 +85,7 @@ function checkCronJob({ metadata, spec }: CronJob, findings: Findings): void {
     findings.invalid('metadata.name', metadata.name, `must be no more than ${MAX_NAME} characters`);
   }
   const { schedule, timeZone, jobTemplate: template } = spec!;
-  const error = schedule ? scheduleError(schedule) : undefined;
-  if (error) findings.invalid('spec.schedule', schedule, error);
+  if (schedule) checkSchedule(schedule, 'spec.schedule', findings);
   if (timeZone === '') findings.invalid('spec.timeZone', timeZone, 'must be nil or non-empty string');
   else if (timeZone && !isTimeZone(timeZone)) {
     findings.invalid('spec.timeZone', timeZone, `unknown time zone ${timeZone}`);

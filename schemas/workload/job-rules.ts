@@ -17,10 +17,15 @@ export function fillJobSpec(spec: JobSpec): void {
   spec.backoffLimit ??= 6;
   spec.completionMode ||= 'NonIndexed';
   spec.suspend ??= false;
+  spec.podReplacementPolicy ||= spec.podFailurePolicy ? 'Failed' : 'TerminatingOrFailed';
+  fillJobTemplate(spec);
+}
+
+/** The defaults that a CronJob's template gets too. The others are set when a Job is created from it. */
+export function fillJobTemplate(spec: JobSpec): void {
   for (const { onPodConditions = [] } of spec.podFailurePolicy?.rules ?? []) {
     for (const pattern of onPodConditions) pattern.status ||= 'True';
   }
-  spec.podReplacementPolicy ||= spec.podFailurePolicy ? 'Failed' : 'TerminatingOrFailed';
   templateDefaults(spec.template.spec);
 }
 
@@ -33,14 +38,16 @@ export function checkJobSpec(spec: JobSpec, path: string, findings: Findings): v
   }
   if (spec.completionMode === 'Indexed') {
     const mode = 'when completion mode is Indexed';
-    if (completions === undefined) findings.required(`${path}.completions`, mode);
+    // A template with neither count gives a Job with one completion.
+    if (completions === undefined && parallelism !== undefined)
+      findings.required(`${path}.completions`, mode);
     if (parallelism! > MOST_INDEXED) {
       const detail = `must be less than or equal to ${MOST_INDEXED} ${mode}`;
       findings.invalid(`${path}.parallelism`, parallelism, detail);
     }
   }
   checkFailurePolicy(spec, `${path}.podFailurePolicy`, findings);
-  if (spec.podFailurePolicy && spec.podReplacementPolicy !== 'Failed') {
+  if (spec.podFailurePolicy && spec.podReplacementPolicy === 'TerminatingOrFailed') {
     findings.unsupported(`${path}.podReplacementPolicy`, spec.podReplacementPolicy, ['Failed']);
   }
   checkTemplate(spec.template, `${path}.template`, findings);

@@ -1,6 +1,8 @@
-// Schedules in the form of cron, as Kubernetes reads them: five fields, or `@hourly` and its like. Croner only reads
-// them here; it never waits for anything. Pure.
+// Validates the schedule of a CronJob and computes its times. Croner does the calendar arithmetic, and never waits
+// for anything. Pure.
 import { Cron } from 'croner';
+import type { Findings } from '../findings.ts';
+import { parseSchedule } from './cron-grammar.ts';
 
 export interface Schedule {
   readonly schedule: string;
@@ -10,18 +12,27 @@ export interface Schedule {
 
 const NAMES = /\b(jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec|sun|mon|tue|wed|thu|fri|sat)\b/gi;
 
-/** What is wrong with it; undefined: nothing. */
-export function scheduleError(schedule: string): string | undefined {
-  if (/TZ=/.test(schedule)) return 'cannot use TZ or CRON_TZ in schedule, use timeZone field instead';
-  const fields = schedule.trim().split(/\s+/);
-  const isNickname = fields.length === 1 && schedule.startsWith('@');
-  if (!isNickname && fields.length !== 5) {
-    return `expected exactly 5 fields, found ${fields.length}: [${fields.join(' ')}]`;
+/** Jobs are named after their scheduled minute. */
+const MIN_INTERVAL_MS = 60_000;
+
+export function checkSchedule(schedule: string, path: string, findings: Findings): void {
+  const parsed = parseSchedule(schedule);
+  if (/TZ=/.test(schedule)) {
+    findings.invalid(path, schedule, 'cannot use TZ or CRON_TZ in schedule, use timeZone field instead');
+  } else if ('error' in parsed) {
+    if (isCommonCron(schedule))
+      findings.warn(`${path}: Kubernetes would reject this schedule: ${parsed.error}`);
+    else findings.invalid(path, schedule, parsed.error);
+  } else if ('everyMs' in parsed && parsed.everyMs < MIN_INTERVAL_MS) {
+    findings.warn(`${path}: at most one Job is created per minute`);
   }
-  // Croner knows more than Kubernetes does.
-  if (!isNickname && /[^\d*/,?\s-]/.test(schedule.replace(NAMES, '0'))) return `failed to parse: ${schedule}`;
-  const outcome = Cron.validate(readable(schedule), { mode: '5-part' });
-  return outcome.valid ? undefined : outcome.message;
+}
+
+/** Forms of other crons, such as 7 for Sunday. Troupe 0.1.0 accepted them, so stored CronJobs can have them. */
+function isCommonCron(schedule: string): boolean {
+  const hasFiveFields = /^([\d*/,?-]+\s+){4}[\d*/,?-]+$/.test(schedule.trim().replace(NAMES, '0'));
+  if (!hasFiveFields && !/^@\w+\s*$/.test(schedule)) return false;
+  return Cron.validate(readable(schedule), { mode: '5-part' }).valid;
 }
 
 export function isTimeZone(name: string): boolean {
@@ -32,22 +43,35 @@ export function isTimeZone(name: string): boolean {
   }
 }
 
-/** Epoch milliseconds of its next time after `after`; undefined: it never comes. */
-export function nextTime(schedule: Schedule, after: number): number | undefined {
-  return read(schedule).nextRun(new Date(after))?.getTime();
+/** The first time after `after`, in epoch milliseconds, if there is one. `@every` counts from `origin`. */
+export function nextTime(schedule: Schedule, after: number, origin = after): number | undefined {
+  const cron = read(schedule);
+  if (typeof cron === 'number') return origin + (Math.floor((after - origin) / cron) + 1) * cron;
+  return cron.nextRun(new Date(after))?.getTime();
 }
 
-/** Epoch milliseconds of its last time up to `until`; undefined: there was none after `after`. */
-export function lastTime(schedule: Schedule, after: number, until: number): number | undefined {
-  const next = nextTime(schedule, after);
+/** The last time after `after` and up to `until`, if there is one. */
+export function lastTime(
+  schedule: Schedule,
+  after: number,
+  until: number,
+  origin = after,
+): number | undefined {
+  const next = nextTime(schedule, after, origin);
   if (next === undefined || next > until) return undefined;
-  return read(schedule)
-    .previousRuns(1, new Date(until + 1))[0]
-    ?.getTime();
+  const cron = read(schedule);
+  if (typeof cron === 'number') return until - ((until - next) % cron);
+  return cron.previousRuns(1, new Date(until + 1))[0]?.getTime();
 }
 
-function read({ schedule, timeZone = 'UTC' }: Schedule): Cron {
-  return new Cron(readable(schedule), { timezone: timeZone, mode: '5-part' });
+/** A number is an interval in milliseconds. */
+function read({ schedule, timeZone = 'UTC' }: Schedule): Cron | number {
+  const parsed = parseSchedule(schedule);
+  if ('everyMs' in parsed) return Math.max(parsed.everyMs, MIN_INTERVAL_MS);
+  return new Cron('pattern' in parsed ? parsed.pattern : readable(schedule), {
+    timezone: timeZone,
+    mode: '5-part',
+  });
 }
 
 /** To croner `?` is the time when it is read. */

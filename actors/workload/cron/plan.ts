@@ -62,18 +62,23 @@ export function planOf(before: CronContext, seen: CronSeen, at: number): CronCon
 }
 
 /** The last time that has come and that no Job was made for. */
-function dueTime({ object, madeFor = 0 }: CronContext, at: number): number | undefined {
-  const { metadata, spec } = object as CronJob;
+function dueTime(context: CronContext, at: number): number | undefined {
+  const { spec } = context.object;
   const { suspend, startingDeadlineSeconds } = spec!;
   if (suspend) return undefined;
   const oldest = startingDeadlineSeconds === undefined ? 0 : at - startingDeadlineSeconds * 1_000;
-  return lastTime(spec!, Math.max(madeFor, Date.parse(metadata.creationTimestamp ?? '') || 0, oldest), at);
+  return lastTime(spec!, Math.max(originOf(context), oldest), at, originOf(context));
+}
+
+/** The last scheduled time, or the creation time. */
+function originOf({ object, madeFor = 0 }: CronContext): number {
+  return Math.max(madeFor, Date.parse(object.metadata.creationTimestamp ?? '') || 0);
 }
 
 /** When it is to look at the clock again; undefined: not for now. */
-export function dueAt({ object }: CronContext, at: number): number | undefined {
-  const { spec } = object as CronJob;
-  return spec!.suspend ? undefined : nextTime(spec!, at);
+export function dueAt(context: CronContext, at: number): number | undefined {
+  const { spec } = context.object;
+  return spec!.suspend ? undefined : nextTime(spec!, at, originOf(context));
 }
 
 /** The oldest of those that have ended, beyond those that are kept. */

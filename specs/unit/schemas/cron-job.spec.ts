@@ -1,5 +1,7 @@
 // Schedules as Kubernetes reads them, and what it refuses in CronJobs.
+import fc from 'fast-check';
 import { isLeft } from 'fp-ts/lib/Either.js';
+import { orThrow } from '../../../schemas/or-throw.ts';
 import { validate } from '../../../schemas/validate.ts';
 import { lastTime, nextTime } from '../../../schemas/workload/schedule.ts';
 import { cronJob } from '../../support/workloads.ts';
@@ -12,6 +14,16 @@ test.each([
   ['0 3 * * MON-FRI', undefined, '01-02T04:00', '01-05T03:00'],
   ['0 0 1,15 * WED', undefined, '01-01T00:00', '01-07T00:00'],
   ['? ? * * ?', undefined, '01-01T00:10', '01-01T00:11'],
+  ['0/5 * * * *', undefined, '01-01T00:11', '01-01T00:15'],
+  ['*/90 ,3, * * *', undefined, '01-01T00:11', '01-01T03:00'],
+  ['0 0 * feb/3 Tue/2', undefined, '01-01T00:00', '02-03T00:00'],
+  ['0 0 */1 * MON', undefined, '01-01T00:00', '01-05T00:00'],
+  ['0 0 1-31 * MON', undefined, '01-01T00:00', '01-02T00:00'],
+  ['0 0 */2 * MON', undefined, '01-01T00:00', '01-03T00:00'],
+  ['0 0 * * 7', undefined, '01-01T00:00', '01-04T00:00'],
+  ['@midnight', undefined, '01-01T00:00', '01-02T00:00'],
+  ['@every 1.5h10m', undefined, '01-01T00:01', '01-01T01:41'],
+  [', * * * *', undefined, '01-01T00:00', undefined],
   ['@daily', 'Asia/Tokyo', '01-01T00:00', '01-01T15:00'],
   // Where clocks are put forward there is no half past two: it is at once when that hour would have begun.
   ['30 2 29 3 *', 'Europe/Berlin', '03-01T00:00', '03-29T01:00'],
@@ -34,6 +46,8 @@ test.each<[string, object, RegExp]>([
     /spec\.schedule: Invalid value: "\* \* \* \*": expected exactly 5 fields, found 4: \[\* \* \* \*\]/,
   ],
   ['61 * * * *', {}, /spec\.schedule: Invalid value: "61 \* \* \* \*"/],
+  ['@every 1d', {}, /failed to parse duration/],
+  ['*/0 * * * *', {}, /step of range should be a positive number/],
   ['0 3 L * *', {}, /spec\.schedule: .*failed to parse/],
   ['TZ=UTC 0 3 * * *', {}, /cannot use TZ or CRON_TZ in schedule, use timeZone field instead/],
   [
@@ -55,4 +69,34 @@ test.each<[string, object, RegExp]>([
 ])('%s with %j is refused', (schedule, more, words) => {
   const outcome = validate(cronJob(schedule, more), { strict: true });
   expect(isLeft(outcome) && outcome.left.message).toMatch(words);
+});
+
+test.each([
+  ['0 0 * * 7', /Kubernetes would reject this schedule: end of range \(7\)/],
+  ['@every 10s', /at most one Job is created per minute/],
+])('%s gets a warning', (schedule, warning) => {
+  expect(orThrow(validate(cronJob(schedule), { strict: true })).warnings).toEqual([
+    expect.stringMatching(warning),
+  ]);
+});
+
+test('the next minute is the first one that the range contains', () => {
+  const minute = fc.nat(59);
+  const property = fc.property(
+    minute,
+    fc.option(minute),
+    fc.integer({ min: 1, max: 99 }),
+    minute,
+    (from, to, step, now) => {
+      fc.pre((to ?? 59) >= from);
+      const schedule = `${from}${to === null ? '' : `-${to}`}/${step} * * * *`;
+      const matches = (one: number) => one >= from && one <= (to ?? 59) && (one - from) % step === 0;
+      let next = now + 1;
+      while (!matches(next % 60)) next += 1;
+      expect(nextTime({ schedule }, at('01-01T00:00') + now * 60_000)).toBe(
+        at('01-01T00:00') + next * 60_000,
+      );
+    },
+  );
+  fc.assert(property, { seed: 1 });
 });

@@ -130,3 +130,14 @@ test('who deletes it takes its Jobs and their pods along', async () => {
     [],
   ]);
 });
+
+test('@every counts from the last run, and Jobs get their defaults only when they are created', async () => {
+  const { world, get, jobs, minutes, patch } = await scene({}, 1, '@every 2m');
+  expect(Object.keys((await get()).spec.jobTemplate.spec)).toEqual(['template']);
+  await world.pass(MINUTE);
+  await patch({ jobTemplate: { spec: { parallelism: 3 } } });
+  await world.pass(3 * MINUTE + 10);
+  expect(await minutes()).toEqual(['2', '4']);
+  const [{ spec, status }] = await jobs();
+  expect([spec.completions, spec.backoffLimit, status.active]).toEqual([undefined, 6, 3]);
+});
