@@ -93,10 +93,13 @@ export class ListShape<A> extends Shape<A[]> {
   readonly items: Shape<A>;
 
   constructor(items: Shape<A>) {
+    // As in Go, a null item is the zero value.
+    const zero = items instanceof StructShape ? {} : items.name === 'string' ? '' : null;
     super(
       `[]${items.name}`,
       (value, path, findings) => {
-        if (Array.isArray(value)) return value.map((item, i) => items.read(item, `${path}[${i}]`, findings));
+        if (Array.isArray(value))
+          return value.map((item, i) => items.read(item ?? zero, `${path}[${i}]`, findings));
         findings.wrongType(path, value, 'must be a list');
         return [];
       },

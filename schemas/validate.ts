@@ -1,5 +1,6 @@
 // The one door through which an object from outside comes in: finds its kind, decodes it, fills in defaults
 // and checks the rules, and words what is wrong as Kubernetes does. It never changes what it was given.
+
 import * as E from 'fp-ts/lib/Either.js';
 import { type Cause, TroupeError } from './errors.ts';
 import { causesText, Findings, quote, REDACTED } from './findings.ts';
@@ -8,6 +9,7 @@ import { kindOf } from './kinds.ts';
 import { checkMetadata, checkMetadataUpdate } from './metadata-rules.ts';
 import type { KubeObject } from './object.ts';
 import { isPlainObject } from './shape.ts';
+import { dropZeroValues, keepStoredZeroValues } from './zero-values.ts';
 
 export const MAX_DEPTH = 64;
 
@@ -56,23 +58,40 @@ export function decodeObject(
   const object = found.codec.read(value, '', findings) as KubeObject;
   if (findings.mistyped) return E.left(invalid(found, nameOf(object), findings.inOrder()));
   if (options.strict && findings.unknown.length > 0) return E.left(unknownFields(found, object, findings));
+  dropZeroValues(object, found);
   if (found.namespaced && !object.metadata.namespace) object.metadata.namespace = 'default';
   const complete: KubeObject = found.defaults?.(object) ?? object;
   return E.right({ object: complete, kind: found, findings });
 }
 
-/** The second half of {@link validate}: the rules. */
-export function checkDecoded({
-  object: complete,
-  kind: found,
-  findings,
-}: Decoded): E.Either<TroupeError, Validated> {
+/** The second half of {@link validate}: the rules. An update may keep the errors of the `stored` object. */
+export function checkDecoded(
+  { object: complete, kind: found, findings }: Decoded,
+  stored?: KubeObject,
+): E.Either<TroupeError, Validated> {
   checkMetadata(complete, found, findings);
   found.rules?.(complete, findings);
-  if (!findings.clean) return E.left(invalid(found, nameOf(complete), findings.inOrder()));
+  if (!findings.clean) {
+    if (!stored || !hadErrors(stored, found, findings))
+      return E.left(invalid(found, nameOf(complete), findings.inOrder()));
+    for (const cause of findings.causes) findings.warn(causesText([cause]));
+  }
+  if (stored) keepStoredZeroValues(stored, complete, found);
   const warnings = findings.unknown.map((field) => `unknown field ${quote(field)}`);
+  warnings.push(...findings.warnings);
   if (found.warning) warnings.push(found.warning);
   return E.right({ object: complete, warnings });
+}
+
+/** An object that was stored before a rule existed must stay editable, and its finalizers removable. */
+function hadErrors(stored: KubeObject, kind: Kind, findings: Findings): boolean {
+  if (kind.jsonSchema) return false;
+  const decoded = decodeObject(stored, { strict: false, kind });
+  return (
+    E.isRight(decoded) &&
+    E.isLeft(checkDecoded(decoded.right)) &&
+    findings.isCoveredBy(decoded.right.findings)
+  );
 }
 
 /** Checks that `after` may replace `before`; both as {@link validate} gave them. */

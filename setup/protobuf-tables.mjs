@@ -1,4 +1,4 @@
-// Prints the tables of gateway/bodies/fields from checkouts of Kubernetes' public repositories `api` and `apimachinery`:
+// Prints the tables of schemas/protobuf/fields from checkouts of Kubernetes' public repositories `api` and `apimachinery`:
 //
 //   node setup/protobuf-tables.mjs api apimachinery 'core/v1 Pod Service' 'apps/v1 Deployment'
 //
@@ -42,9 +42,9 @@ function add(home, name) {
 function fieldText({ type, label, number, name, isPointer, omitsEmpty }) {
   const short = type.split('.').pop();
   const many = { optional: '', repeated: '[]' }[label] ?? '{}';
-  const keepsEmpty = many === '' && (isPointer || (!omitsEmpty && SCALARS.includes(short)));
+  const isAlwaysWritten = !omitsEmpty && (many !== '' || SCALARS.includes(short));
   const shown = `${short}${many}` === 'string' ? '' : `:${short}${many}`;
-  return `${name || '*'}=${number}${shown}${keepsEmpty ? '!' : ''}`;
+  return `${name || '*'}=${number}${shown}${isPointer ? '!' : isAlwaysWritten ? '~' : ''}`;
 }
 
 function wrapped(name, words) {

@@ -4,7 +4,7 @@
 // tables do.
 import protobuf from 'protobufjs/minimal.js';
 import { TroupeError } from '../../schemas/errors.ts';
-import { type Field, GROUPS, type Messages, SHARED } from './messages.ts';
+import { type Field, type Messages, messagesOf, SHARED } from '../../schemas/protobuf/messages.ts';
 import { WORDS } from './words.ts';
 
 type Values = Record<string, unknown>;
@@ -40,7 +40,7 @@ function objectOf(body: Buffer): Values {
   const { typeMeta = {}, raw, contentEncoding } = read(body, 'Unknown', SHARED);
   if (contentEncoding) throw refusal(`its encoding is not known: ${JSON.stringify(contentEncoding)}`);
   const { apiVersion = '', kind = '' } = typeMeta as { apiVersion?: string; kind?: string };
-  const messages = GROUPS.get(apiVersion);
+  const messages = messagesOf(apiVersion);
   if (!messages?.has(kind)) {
     const what = `no matches for kind ${JSON.stringify(kind)} in version ${JSON.stringify(apiVersion)}`;
     throw new TroupeError('UNSUPPORTED', `${what} as Protocol Buffers`);

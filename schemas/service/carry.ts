@@ -24,9 +24,9 @@ export function carryService(before: Service, wanted: Service): Service {
 
 function keepGiven(was: ServiceSpec, is: ServiceSpec): void {
   const keepsAddress = is.type !== 'ExternalName' && (hasAddress(was) || isHeadless(was));
-  if (keepsAddress && !is.clusterIP && !is.clusterIPs?.length) {
+  if (keepsAddress && !is.clusterIP) {
     is.clusterIP = was.clusterIP;
-    is.clusterIPs = was.clusterIPs;
+    if (!is.clusterIPs?.length) is.clusterIPs = was.clusterIPs;
   }
   if (keepsAddress && !is.ipFamilies?.length) is.ipFamilies = was.ipFamilies;
   if (keepsAddress && !is.ipFamilyPolicy) is.ipFamilyPolicy = was.ipFamilyPolicy;

@@ -1,8 +1,10 @@
 // What Kubernetes fills into a StatefulSet, and what it refuses.
+
 import { changesOf } from '../changes.ts';
 import type { Findings } from '../findings.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
 import { checkShare, checkWithinWhole } from '../share.ts';
+import { checkClaimSpec } from '../volume/claim.ts';
 import { checkReplicated, type PodTemplate, replicatedDefaults } from './pod-template.ts';
 import type { StatefulSet, StatefulSetSpec } from './stateful-set.ts';
 
@@ -43,6 +45,9 @@ export function withClaims(
 
 export function checkStatefulSet({ spec = {} as StatefulSetSpec }: StatefulSet, findings: Findings): void {
   checkReplicated({ ...spec, template: withClaims(spec, (name) => name) }, findings, 'StatefulSet');
+  spec.volumeClaimTemplates?.forEach((claim, index) => {
+    checkClaimSpec(claim.spec!, `spec.volumeClaimTemplates[${index}].spec`, findings);
+  });
   const { revisionHistoryLimit, ordinals, updateStrategy: { type, rollingUpdate } = {} } = spec;
   const path = 'spec.updateStrategy.rollingUpdate';
   const counts = {

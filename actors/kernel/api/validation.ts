@@ -10,7 +10,12 @@ import type { VerbRequest } from './verb-request.ts';
 /** Yields a decoded object to the mutating admission plugins, and is sent their result. */
 export type Admitting<T> = Generator<KubeObject, T, KubeObject>;
 
-export function* check(object: KubeObject, request: VerbRequest, kind: Kind): Admitting<Validated> {
+export function* check(
+  object: KubeObject,
+  request: VerbRequest,
+  kind: Kind,
+  stored?: KubeObject,
+): Admitting<Validated> {
   const decoded = orThrow(
     decodeObject(object, { strict: request.options.fieldValidation === 'Strict', kind }),
   );
@@ -19,9 +24,8 @@ export function* check(object: KubeObject, request: VerbRequest, kind: Kind): Ad
   const final =
     mutated === decoded.object ? decoded : orThrow(decodeObject(mutated, { strict: false, kind }));
   if (final !== decoded) final.findings.unknown.splice(0, Infinity, ...decoded.findings.unknown);
-  const checked = orThrow(checkDecoded(final));
-  const warnings = request.options.fieldValidation === 'Ignore' ? [] : checked.warnings;
-  return { object: checked.object, warnings };
+  if (request.options.fieldValidation === 'Ignore') final.findings.unknown.length = 0;
+  return orThrow(checkDecoded(final, stored));
 }
 
 /** The last-applied annotation that Troupe wrote does not count against the size limit of annotations. */
@@ -33,9 +37,9 @@ export function* checkChanged(
 ): Admitting<Validated> {
   const noted = object.metadata.annotations?.[LAST_APPLIED];
   const isOwn = request.verb === 'apply' || noted === before.metadata.annotations?.[LAST_APPLIED];
-  if (typeof noted !== 'string' || !isOwn) return yield* check(object, request, kind);
+  if (typeof noted !== 'string' || !isOwn) return yield* check(object, request, kind, before);
   const withNote = (one: KubeObject, text: string) =>
     mergePatch(one, { metadata: { annotations: { [LAST_APPLIED]: text } } }) as KubeObject;
-  const checked = yield* check(withNote(object, ''), request, kind);
+  const checked = yield* check(withNote(object, ''), request, kind, before);
   return { ...checked, object: withNote(checked.object, noted) };
 }

@@ -45,8 +45,10 @@ function setsSeen(
     (left, right) =>
       left.seen.createdAt - right.seen.createdAt || (left.seen.name < right.seen.name ? -1 : 1),
   );
-  // Of several with this template the oldest counts.
-  const fresh = mine.find((set) => set.template === template);
+  // Of several with this template the one last rolled out counts, and then the oldest.
+  const [fresh] = mine
+    .filter((set) => set.template === template)
+    .sort((left, right) => right.seen.revision - left.seen.revision);
   const sets = mine.map((set) => ({
     ...set.seen,
     isNew: set === fresh,

@@ -1,18 +1,27 @@
 // From a Deployment to the ReplicaSets of its templates: what they are called, what they carry, and whether two
 // templates are the same. Pure.
+
 import { hashOf } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
 import { ALLOWED, DESIRED, HASH_LABEL, notesOf, REVISION } from '../../../schemas/workload/notes.ts';
-import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
+import { type PodTemplate, podTemplate } from '../../../schemas/workload/pod-template.ts';
+import { withoutZeroValues } from '../../../schemas/zero-values.ts';
 import { boundsOf } from './sizes.ts';
 
 /** Kubernetes' letters of generated names. */
 const LETTERS = 'bcdfghjklmnpqrstvwxz2456789';
 
 /** The text of a template, the same for those that mean the same. */
-export function textOf({ metadata = {}, spec }: PodTemplate): string {
+export function textOf(template: PodTemplate): string {
+  return literalText(
+    withoutZeroValues(template, { apiVersion: 'v1', kind: 'PodTemplateSpec', codec: podTemplate }),
+  );
+}
+
+/** Running pods carry the hash of this text, so it must never change for a stored template. */
+function literalText({ metadata = {}, spec }: PodTemplate): string {
   const { [HASH_LABEL]: _hash, ...labels } = metadata.labels ?? {};
   return stableText({ metadata: { ...metadata, labels }, spec });
 }
@@ -27,7 +36,7 @@ function stableText(value: unknown): string {
 
 /** `more`: what else tells it from others of the same template. */
 export function hashFor(template: PodTemplate, more = ''): string {
-  const hash = hashOf(`${textOf(template)}${more}`);
+  const hash = hashOf(`${literalText(template)}${more}`);
   return [...String(hash)].map((digit) => LETTERS[digit.charCodeAt(0) % LETTERS.length]).join('');
 }
 

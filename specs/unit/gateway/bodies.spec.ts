@@ -1,9 +1,11 @@
 import fc from 'fast-check';
 import protobuf from 'protobufjs/minimal.js';
 import { decodeBody, MAX_BODY_BYTES } from '../../../gateway/bodies/decode.ts';
-import { GROUPS, type Message, type Messages } from '../../../gateway/bodies/messages.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
+import { type Message, type Messages, messagesOf, TABLES } from '../../../schemas/protobuf/messages.ts';
+
+const GROUPS = new Map([...TABLES.keys()].map((version) => [version, messagesOf(version)!]));
 
 const PROTOBUF = 'application/vnd.kubernetes.protobuf';
 /** By their numbers: text, whole numbers, messages; several in a list. */

@@ -145,7 +145,12 @@ test.each<[string, object, RegExp]>([
 
 test('the containers of a StatefulSet mount what its claims are for, and nothing that is not there', () => {
   const containers = [{ name: 'main', image: 'nginx', volumeMounts: [{ name: 'data', mountPath: '/data' }] }];
-  const claims = [{ metadata: { name: 'data' }, spec: { accessModes: ['ReadWriteOnce'] } }];
+  const claims = [
+    {
+      metadata: { name: 'data' },
+      spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+    },
+  ];
   expect(refusedBy('StatefulSet', { ...spec({ containers }), volumeClaimTemplates: claims })).toBe('fine');
   expect(refusedBy('StatefulSet', spec({ containers }))).toMatch(
     /volumeMounts\[0\]\.name: Not found: "data"/,

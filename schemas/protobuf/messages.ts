@@ -1,4 +1,4 @@
-// The tables of field numbers (fields/) as the decoder reads them: a message is a map from numbers to fields.
+// Parses the tables of Kubernetes' types (fields/): a message is a map from numbers to fields.
 
 import { ADMISSIONREGISTRATION } from './fields/admissionregistration.ts';
 import { APPS } from './fields/apps.ts';
@@ -27,16 +27,18 @@ export interface Field {
   readonly many?: 'list' | 'map';
   /** JSON has it also when it is empty. */
   readonly keepsEmpty: boolean;
+  /** Its zero value differs from absence. */
+  readonly isPointer: boolean;
 }
 
 export type Message = ReadonlyMap<number, Field>;
 /** By name. A group sees its own messages first, then those of `v1` and those that all share. */
 export type Messages = ReadonlyMap<string, Message>;
 
-const FIELD = /^([\w*]+)=(\d+)(?::(\w+))?(\[\]|\{\})?(!)?$/;
+const FIELD = /^([\w*]+)=(\d+)(?::(\w+))?(\[\]|\{\})?([!~])?$/;
 
 function parsed(table: string): Messages {
-  const lines = table.trim().split(/\n(?=\w)/);
+  const lines = table.trim().split(/\n+(?=\w)/);
   return new Map(
     lines.map((line) => {
       const [name, ...fields] = line.split(/:?\s+/);
@@ -48,31 +50,42 @@ function parsed(table: string): Messages {
 function fieldOf(text: string): [number, Field] {
   const found = FIELD.exec(text);
   if (found === null) throw new Error(`not a field of a table: ${text}`);
-  const [, name, number, type = 'string', many, keepsEmpty] = found;
-  const field = { name: name!, type, keepsEmpty: keepsEmpty !== undefined };
+  const [, name, number, type = 'string', many, mark] = found;
+  const field = { name: name!, type, keepsEmpty: mark !== undefined, isPointer: mark === '!' };
   return [Number(number), many ? { ...field, many: many === '[]' ? 'list' : 'map' } : field];
 }
 
 export const SHARED: Messages = parsed(META);
-const core: Messages = new Map([...SHARED, ...parsed(CORE), ...parsed(VOLUMES)]);
-const group = (table: string): Messages => new Map([...core, ...parsed(table)]);
 
-/** The messages of each group and version; its kinds are among them. */
-export const GROUPS: ReadonlyMap<string, Messages> = new Map([
-  ['v1', core],
-  ['apps/v1', group(APPS)],
-  ['authentication.k8s.io/v1', group(AUTHENTICATION)],
-  ['authorization.k8s.io/v1', group(AUTHORIZATION)],
-  ['autoscaling/v1', group(AUTOSCALING)],
-  ['batch/v1', group(BATCH)],
-  ['discovery.k8s.io/v1', group(DISCOVERY)],
-  ['rbac.authorization.k8s.io/v1', group(RBAC)],
-  ['networking.k8s.io/v1', group(NETWORKING)],
-  ['autoscaling/v2', group(AUTOSCALING_V2)],
-  ['coordination.k8s.io/v1', group(COORDINATION)],
-  ['events.k8s.io/v1', group(EVENTS)],
-  ['admissionregistration.k8s.io/v1', group(ADMISSIONREGISTRATION)],
-  ['policy/v1', group(POLICY)],
-  ['scheduling.k8s.io/v1', group(SCHEDULING)],
-  ['storage.k8s.io/v1', group(STORAGE)],
+export const TABLES: ReadonlyMap<string, string> = new Map([
+  ['v1', CORE + VOLUMES],
+  ['apps/v1', APPS],
+  ['authentication.k8s.io/v1', AUTHENTICATION],
+  ['authorization.k8s.io/v1', AUTHORIZATION],
+  ['autoscaling/v1', AUTOSCALING],
+  ['batch/v1', BATCH],
+  ['discovery.k8s.io/v1', DISCOVERY],
+  ['rbac.authorization.k8s.io/v1', RBAC],
+  ['networking.k8s.io/v1', NETWORKING],
+  ['autoscaling/v2', AUTOSCALING_V2],
+  ['coordination.k8s.io/v1', COORDINATION],
+  ['events.k8s.io/v1', EVENTS],
+  ['admissionregistration.k8s.io/v1', ADMISSIONREGISTRATION],
+  ['policy/v1', POLICY],
+  ['scheduling.k8s.io/v1', SCHEDULING],
+  ['storage.k8s.io/v1', STORAGE],
 ]);
+
+const groups = new Map<string, Messages>();
+
+/** The messages of a group and version, including its kinds. Parsed on first use, to keep start-up cheap. */
+export function messagesOf(apiVersion: string): Messages | undefined {
+  const table = TABLES.get(apiVersion);
+  if (table !== undefined && !groups.has(apiVersion)) {
+    groups.set(
+      apiVersion,
+      new Map([...(apiVersion === 'v1' ? SHARED : messagesOf('v1')!), ...parsed(table)]),
+    );
+  }
+  return groups.get(apiVersion);
+}

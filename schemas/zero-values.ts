@@ -1,0 +1,115 @@
+// In Kubernetes' Go types, `false`, `0`, `""`, `[]` and `{}` equal absence in every field that is not a pointer. The
+// protobuf tables say which fields those are, so this holds for each built-in kind that has a table. Statuses are
+// left as they are written.
+import type { Kind } from './kind.ts';
+import { type Field, type Messages, messagesOf } from './protobuf/messages.ts';
+import { type AnyShape, isPlainObject, ListShape, StructShape } from './shape.ts';
+
+/** A kind, or a type within one, such as `PodTemplateSpec` of `v1`. */
+type GoType = Pick<Kind, 'apiVersion' | 'kind' | 'codec'>;
+
+interface Rule {
+  readonly isPointer: boolean;
+  /** The zero value is not stored. */
+  readonly isOmitted: boolean;
+  /** Of a struct, or of the structs in a list. */
+  readonly fields: Rules | undefined;
+}
+
+type Rules = ReadonlyMap<string, Rule>;
+
+const compiled = new WeakMap<AnyShape, Rules>();
+
+/** Removes, in place, the zero values that Kubernetes does not store. */
+export function dropZeroValues(decoded: unknown, type: GoType): void {
+  drop(decoded, rulesOf(type));
+}
+
+/** A copy that is equal for all values that Kubernetes treats as equal. */
+export function withoutZeroValues<T>(value: T, type: GoType): T {
+  return canonical(value, rulesOf(type)) as T;
+}
+
+/**
+ * Where a field is zero in both objects, gives `decoded` the spelling of `stored`. An update then does not count as a
+ * change, alter a template's hash or touch an immutable field, even if Troupe 0.1.0 stored `hostNetwork: false`.
+ */
+export function keepStoredZeroValues(stored: unknown, decoded: unknown, type: GoType): void {
+  keep(stored, decoded, rulesOf(type));
+}
+
+function drop(value: unknown, rules: Rules): void {
+  if (Array.isArray(value)) for (const item of value) drop(item, rules);
+  if (!isPlainObject(value)) return;
+  for (const name in value) {
+    const rule = rules.get(name);
+    if (rule?.isOmitted && isZero(value[name], rule)) delete value[name];
+    else if (rule?.fields) drop(value[name], rule.fields);
+  }
+}
+
+function canonical(value: unknown, rules: Rules | undefined): unknown {
+  if (rules && Array.isArray(value)) return value.map((item) => canonical(item, rules));
+  if (!rules || !isPlainObject(value)) return value;
+  const kept = Object.keys(value).filter((name) => !isZero(value[name], rules.get(name)));
+  return Object.fromEntries(kept.map((name) => [name, canonical(value[name], rules.get(name)?.fields)]));
+}
+
+function keep(stored: unknown, value: unknown, rules: Rules): void {
+  if (Array.isArray(stored) && Array.isArray(value)) {
+    value.forEach((item, index) => {
+      if ((stored[index]?.name ?? '') === (item.name ?? '')) keep(stored[index], item, rules);
+    });
+  }
+  if (!isPlainObject(stored) || !isPlainObject(value)) return;
+  for (const [name, rule] of rules) {
+    if (stored[name] === value[name]) continue;
+    if (!isZero(stored[name], rule) || !isZero(value[name], rule)) {
+      if (rule.fields) keep(stored[name], value[name], rule.fields);
+    } else if (stored[name] === undefined) delete value[name];
+    else value[name] = stored[name];
+  }
+}
+
+function isZero(value: unknown, rule: Rule | undefined): boolean {
+  if (value === undefined || value === null) return true;
+  if (!rule || rule.isPointer) return false;
+  if (Array.isArray(value)) return value.length === 0;
+  if (!isPlainObject(value)) return !value;
+  for (const name in value) if (!isZero(value[name], rule.fields?.get(name))) return false;
+  return true;
+}
+
+function rulesOf({ apiVersion, kind, codec }: GoType): Rules {
+  let rules = compiled.get(codec);
+  if (!rules) {
+    const all = new Map(compile(codec, kind, messagesOf(apiVersion)));
+    all.delete('status');
+    rules = all;
+    compiled.set(codec, rules);
+  }
+  return rules;
+}
+
+function compile(shape: AnyShape, message: string, messages: Messages | undefined): Rules | undefined {
+  if (shape instanceof ListShape) return compile(shape.items, message, messages);
+  if (!(shape instanceof StructShape) || !messages?.has(message)) return undefined;
+  const known = compiled.get(shape);
+  if (known) return known;
+  const rules = new Map<string, Rule>();
+  for (const { name, type, many, isPointer, keepsEmpty } of fieldsOf(message, messages)) {
+    const field = shape.optional[name] ?? shape.required[name];
+    if (!field) continue;
+    // Go writes a struct even when it is empty.
+    const isOmitted = !keepsEmpty && name in shape.optional && (many !== undefined || !messages.has(type));
+    rules.set(name, { isPointer, isOmitted, fields: compile(field, type, messages) });
+  }
+  compiled.set(shape, rules);
+  return rules;
+}
+
+function fieldsOf(message: string, messages: Messages): Field[] {
+  return [...messages.get(message)!.values()].flatMap((field) =>
+    field.name === '*' ? fieldsOf(field.type, messages) : [field],
+  );
+}
