@@ -15,6 +15,7 @@ import { placementRate } from './placement.ts';
 import { podNetwork } from './pod-network.ts';
 import { createAcked, podRunningLatency, podsRunningRate } from './pods.ts';
 import { realPodOverhead, realPodsStart } from './real.ts';
+import { growth, hostScaling } from './scaling.ts';
 import { serviceRequests, serviceRules } from './service-rules.ts';
 import { soak } from './soak.ts';
 import { versusKubernetes } from './versus/index.ts';
@@ -28,6 +29,8 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'pod-running': podRunningLatency,
   'pods-running-rate': podsRunningRate,
   'versus-kubernetes': versusKubernetes,
+  'host-scaling': hostScaling,
+  growth,
   'placement-rate': placementRate,
   'real-pod-overhead': realPodOverhead,
   'real-pods-start': realPodsStart,

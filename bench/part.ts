@@ -16,7 +16,8 @@ process.once('disconnect', () => process.exit(1));
 
 if (part === 'host') {
   const world = await connectTo(target, word);
-  await startHost({ world, cluster: CLUSTER, name: word });
+  // The default pod network has room for 256 nodes.
+  await startHost({ world, cluster: CLUSTER, name: word, services: { podNetwork: '10.244.0.0/14' } });
 } else if (part === 'soak-host') {
   const world = await connectTo(target, word);
   const limits = { tombstoneGraceMs: 5_000, eventTtlMs: 30_000 };

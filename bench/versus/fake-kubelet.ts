@@ -38,7 +38,7 @@ function sync({ metadata }: Item): Promise<unknown> {
   const status = {
     phase: 'Running',
     conditions: ['PodScheduled', 'Initialized', 'ContainersReady', 'Ready'].map(condition),
-    containerStatuses: [{ name: 'main', image: 'nginx', ready: true, started: true, state }],
+    containerStatuses: [{ name: 'main', image: 'nginx:1.27', ready: true, started: true, state }],
   };
   return api.send('PATCH', `${path}/status`, { status });
 }

@@ -5,7 +5,7 @@ import type { Api, Item } from './api.ts';
 import { inParallel, retry, waitFor } from './side.ts';
 
 const IN_FLIGHT = 32;
-const POD_SPEC = { containers: [{ name: 'main', image: 'nginx' }] };
+const POD_SPEC = { containers: [{ name: 'main', image: 'nginx:1.27' }] };
 const DATA = { value: 'x'.repeat(200) };
 
 export class Load {

@@ -1,0 +1,75 @@
+// How the CPU time that a host spends on a pod changes with more hosts and with a larger cluster.
+import type { ChildProcess } from 'node:child_process';
+import type { World } from '../messaging/ports.ts';
+import type { Figure } from './figures.ts';
+import { createPods } from './load.ts';
+import { cpuSeconds, residentMebibytes } from './process-usage.ts';
+import { end, openStage } from './worlds.ts';
+
+const IN_FLIGHT = 200;
+const BATCH = 5_000;
+const SETTLE_MS = 30_000;
+/** Hosts take their shares of the shards in this time. */
+const BALANCE_MS = 5_000;
+
+/** `host-scaling`: the busiest of three hosts. The baseline is a single host. */
+export async function hostScaling(): Promise<Figure[]> {
+  const baseline = await busiestOf(1);
+  return [{ name: 'host-scaling', value: await busiestOf(3), unit: 'CPU ms/pod', baseline }];
+}
+
+async function busiestOf(count: number): Promise<number> {
+  await using stage = await openStage();
+  const hosts: ChildProcess[] = [];
+  while (hosts.length < count) hosts.push(await stage.spawn('host', `h${hosts.length}`));
+  await stage.spawn('nodes', '100');
+  const world = await stage.connect('load');
+  await world.clock.sleep(BALANCE_MS);
+  await cpuPerPod(world, hosts, 'warm', BATCH);
+  return cpuPerPod(world, hosts, 'p', BATCH);
+}
+
+/** `growth`: 1,000 nodes and 50,000 pods. The baseline is 100 nodes and 5,000 pods. */
+export async function growth(): Promise<Figure[]> {
+  const small = await grow(100, 5_000);
+  return (await grow(1_000, 50_000)).map((figure, index) => ({ ...figure, baseline: small[index]!.value }));
+}
+
+/** CPU time is that of the second half of the pods, which leaves out the warm-up of the compiler. */
+async function grow(nodes: number, pods: number): Promise<Figure[]> {
+  await using stage = await openStage();
+  const host = await stage.spawn('host', 'h1');
+  await stage.spawn('nodes', String(nodes));
+  const world = await stage.connect('load');
+  await cpuPerPod(world, [host], 'a', pods / 2);
+  const cpu = await cpuPerPod(world, [host], 'b', pods / 2);
+  await world.clock.sleep(SETTLE_MS);
+  const memory = residentMebibytes(host.pid!) + residentMebibytes(stage.server.pid);
+  await end(host);
+  const since = performance.now();
+  await stage.spawn('host', 'h1');
+  await createPods(world, { count: 1, prefix: 'restarted' });
+  return [
+    { name: 'growth-cpu', value: cpu, unit: 'CPU ms/pod' },
+    { name: 'growth-memory', value: memory, unit: 'MB' },
+    { name: 'growth-restart', value: (performance.now() - since) / 1_000, unit: 's' },
+  ];
+}
+
+/** Milliseconds of the busiest host, all its threads included. */
+async function cpuPerPod(
+  world: World,
+  hosts: readonly ChildProcess[],
+  prefix: string,
+  count: number,
+): Promise<number> {
+  const before = hosts.map(({ pid }) => cpuSeconds(pid!));
+  for (let done = 0; done < count; done += BATCH) {
+    await createPods(world, {
+      count: Math.min(BATCH, count - done),
+      prefix: `${prefix}${done}-`,
+      inFlight: IN_FLIGHT,
+    });
+  }
+  return (Math.max(...hosts.map(({ pid }, index) => cpuSeconds(pid!) - before[index]!)) * 1_000) / count;
+}
