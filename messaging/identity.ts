@@ -43,13 +43,18 @@ export function keyOf(id: ActorId): string {
   return `${id.plural}.${toToken(id.namespace)}.${toToken(id.name)}`;
 }
 
+/** Every listener of a change parses the same key. */
+let lastParsed: { readonly key: string; readonly id: ActorId } | undefined;
+
 /** The inverse of {@link keyOf}. */
 export function idOfKey(key: string): ActorId {
+  if (key === lastParsed?.key) return lastParsed.id;
   const [plural, namespace, name, more] = key.split('.');
   if (!plural || !namespace || !name || more !== undefined) {
     throw new TroupeError('BAD_REQUEST', `"${key}" is not a valid object key`);
   }
-  return { plural, namespace: fromToken(namespace), name: fromToken(name) };
+  lastParsed = { key, id: { plural, namespace: fromToken(namespace), name: fromToken(name) } };
+  return lastParsed.id;
 }
 
 /** The slice of all identities this one belongs to: FNV-1a over its key, so that any language can compute it. */

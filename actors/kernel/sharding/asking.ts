@@ -68,7 +68,7 @@ export class Asking {
     onDone: (done: Done) => void,
   ): Promise<void> {
     const { world, limits, router } = this.host;
-    const message = { ...sender, id: sender.id ?? this.host.nextId() };
+    const message = Object.assign({}, sender, { id: sender.id ?? this.host.nextId() });
     const untilMs = world.clock.monotonic() + (sender.withinMs ?? limits.askMs);
     const failed = await new Promise<TroupeError | undefined>((resolve) => {
       const answer = (given: Answer) => {

@@ -84,7 +84,7 @@ export function refuser(pod: Wanted, scene: Scene): (node: Candidate) => Refusal
   };
 }
 
-/** Few are wanted of many, so they are picked one by one rather than all put in order. */
+/** Keeps the best few in one pass instead of sorting all nodes. */
 function bestOf(pod: Wanted, scene: Scene, nodes: readonly Candidate[], most: number): readonly Fitting[] {
   const totals = totalsOf(pod, scene, nodes);
   const lot = hashOf(pod.uid);
@@ -92,16 +92,16 @@ function bestOf(pod: Wanted, scene: Scene, nodes: readonly Candidate[], most: nu
     if (totals[left] !== totals[right]) return totals[left]! > totals[right]!;
     return tieOf(lot, nodes[left]!) < tieOf(lot, nodes[right]!);
   };
-  const best: Fitting[] = [];
-  const isPicked = new Uint8Array(nodes.length);
-  while (best.length < Math.min(most, nodes.length)) {
-    let next = -1;
-    for (let index = 0; index < nodes.length; index += 1) {
-      if (isPicked[index] === 0 && (next < 0 || isBetter(index, next))) next = index;
-    }
-    isPicked[next] = 1;
-    best.push({ node: nodes[next]!, score: totals[next]! });
+  const picked: number[] = [];
+  for (let index = 0; index < nodes.length; index += 1) {
+    let rank = picked.length;
+    while (rank > 0 && isBetter(index, picked[rank - 1]!)) rank -= 1;
+    if (rank >= most) continue;
+    picked.splice(rank, 0, index);
+    if (picked.length > most) picked.pop();
   }
+  const best = picked.map((index): Fitting => ({ node: nodes[index]!, score: totals[index]! }));
+  if (pod.nominated === undefined) return best;
   const nominated = nodes.findIndex(({ name }) => name === pod.nominated);
   if (nominated < 0) return best;
   const first = { node: nodes[nominated]!, score: totals[nominated]! };

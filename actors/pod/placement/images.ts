@@ -35,8 +35,8 @@ export const imageLocality: Score = ({ images }, scene, nodes) => {
   const most = MOST_BYTES * images.length;
   return nodes.map((node) => {
     let bytes = 0;
-    for (const [index, name] of images.entries()) {
-      bytes += (node.images.get(name) ?? 0) * Math.min(1, weights[index]!);
+    for (let index = 0; index < images.length; index += 1) {
+      bytes += (node.images.get(images[index]!) ?? 0) * Math.min(1, weights[index]!);
     }
     const counted = Math.min(Math.max(bytes, LEAST_BYTES), most) - LEAST_BYTES;
     return (100 * counted) / (most - LEAST_BYTES);

@@ -79,7 +79,7 @@ export class ContainerUnit {
       context: { settings, restarts, last },
       clock: node.clock,
       trace: node.trace,
-      perform: (effect) => this.perform(effect, { ...options.scope(), ...own }),
+      perform: (effect) => this.perform(effect, Object.assign({}, options.scope(), own)),
       onChange: () => options.onChange(),
     });
   }

@@ -28,17 +28,16 @@ export class MemoryTree {
   }
 
   put(path: string, node: TreeNode): void {
-    const parts = path.split('/').slice(1, -1);
-    for (let depth = 1; depth <= parts.length; depth += 1) {
-      const folder = `/${parts.slice(0, depth).join('/')}`;
-      if (!this.nodes.has(folder)) this.nodes.set(folder, { kind: 'directory', mode: 0o755, group: 0 });
-    }
+    const parent = path.slice(0, Math.max(0, path.lastIndexOf('/')));
+    if (parent !== '' && !this.nodes.has(parent))
+      this.put(parent, { kind: 'directory', mode: 0o755, group: 0 });
     this.nodes.set(path, node);
   }
 
   /** Removes the path with all below it, and mounts there; not what was mounted, or is mounted elsewhere. */
   remove(path: string): void {
-    const within = (one: string) => one === path || one.startsWith(`${path}/`);
+    const prefix = `${path}/`;
+    const within = (one: string) => one === path || one.startsWith(prefix);
     for (const point of this.mounts.keys()) if (within(point)) this.mounts.delete(point);
     for (const [point, place] of this.mounts) if (within(place)) this.detach(point, place);
     for (const one of this.nodes.keys()) if (within(one)) this.nodes.delete(one);
@@ -166,6 +165,7 @@ export class MemoryTree {
   }
 
   private mounted(path: string): string {
+    if (this.mounts.size === 0) return path;
     for (let at = path; at !== ''; at = at.slice(0, at.lastIndexOf('/'))) {
       const place = this.mounts.get(at);
       if (place !== undefined) return this.mounted(`${place}${path.slice(at.length)}`);
