@@ -69,7 +69,7 @@ export function sumsOf({ object, counted, disrupted }: BudgetContext): Sums {
   return { expectedPods, currentHealthy, desiredHealthy, disruptionsAllowed: allowed };
 }
 
-function desiredOf({ minAvailable, maxUnavailable }: BudgetSpec, expected: number): number {
+export function desiredOf({ minAvailable, maxUnavailable }: BudgetSpec, expected: number): number {
   if (maxUnavailable !== undefined) return Math.max(0, expected - shareOf(maxUnavailable, expected, 'up'));
   return minAvailable === undefined ? 0 : shareOf(minAvailable, expected, 'up');
 }

@@ -1,0 +1,129 @@
+// The steps that need only the API, and are therefore the same in every world: user actions, pod kills and drains.
+import { Rollout } from '../../messaging/client/rollout/rollout.ts';
+import { targetOf } from '../../messaging/client/target.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { controllerOf } from '../../schemas/owner.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import type { ActionStep } from '../scenarios/scenario.ts';
+import { labelOf, pathOf } from './objects.ts';
+import type { Heal, Injection, LabWorld } from './world.ts';
+
+const RETRY_MS = 1_000;
+/** As in `kubectl drain`. */
+const EVICTION_RETRY_MS = 5_000;
+const UNCORDON_ATTEMPTS = 3;
+
+export class ApiSteps {
+  readonly #world: LabWorld;
+  readonly #signal: AbortSignal;
+  /** The number of active drains by node. */
+  readonly #drains = new Map<string, number>();
+
+  /** Requests are retried until `signal` aborts. */
+  constructor(world: LabWorld, signal: AbortSignal) {
+    this.#world = world;
+    this.#signal = signal;
+  }
+
+  /** Resolves when the cluster has accepted the action. It does not wait for a rollout to finish. */
+  async act(step: Exclude<ActionStep, { type: 'wait' }>, hit: Injection['hit']): Promise<void> {
+    const { client } = this.#world;
+    if (step.type === 'apply') {
+      for (const object of step.objects) {
+        await this.#retry(async () => {
+          const [applied] = await client.apply(object, { fieldValidation: 'Strict' });
+          hit(labelOf(applied!.object));
+        });
+      }
+      return;
+    }
+    const { kind, namespace, name } = step.object;
+    const path = `${namespace}/${name}`;
+    await this.#retry(async () => {
+      const schema = await client.kinds.named(kind);
+      const id = targetOf(schema, path);
+      if (step.type === 'delete') await client.delete(kind, path);
+      else if (step.type === 'scale') await client.scale(kind, path, step.replicas);
+      else if (step.type === 'rollout') await this.#rollOut(step, path);
+      // An event that may have arrived is not sent again.
+      else if (!(await client.door.ask('send', id, { body: step.event }).catch(ignoring('TIMEOUT')))) return;
+      hit(labelOf({ kind: schema.kind, metadata: id }));
+    }).catch(ignoring('NOT_FOUND'));
+  }
+
+  /** Deletes the pod without a grace period. */
+  async killPod(pod: Pod, hit: Injection['hit']): Promise<void> {
+    const options = { gracePeriodSeconds: 0, preconditions: { uid: pod.metadata.uid } };
+    const kill = () => this.#world.client.delete('pods', pathOf(pod), options);
+    await this.#retry(() => kill().then(() => hit(pathOf(pod)), ignoring('NOT_FOUND', 'CONFLICT')));
+  }
+
+  /** Cordons the node and evicts its pods until the drain is healed. */
+  async drain(node: string, hit: Injection['hit']): Promise<Heal> {
+    const { client, clock, objects } = this.#world;
+    const cordon = (unschedulable: true | null) => client.patch('nodes', node, { spec: { unschedulable } });
+    const healed = new AbortController();
+    const count = (change: number) =>
+      this.#drains.set(node, (this.#drains.get(node) ?? 0) + change).get(node);
+    const mustLeave = (pod: Pod): boolean =>
+      pod.spec?.nodeName === node &&
+      !pod.metadata.deletionTimestamp &&
+      controllerOf(pod)?.kind !== 'DaemonSet';
+    const evictAll = async (): Promise<void> => {
+      while (!healed.signal.aborted) {
+        // A refused eviction is tried again in the next round.
+        await Promise.allSettled(
+          objects
+            .list<Pod>('Pod')
+            .filter(mustLeave)
+            .map((pod) => client.evict(pathOf(pod))),
+        );
+        await clock.sleep(EVICTION_RETRY_MS, healed.signal);
+      }
+    };
+    count(1);
+    await this.#retry(() => cordon(true).then(() => hit(node)));
+    void evictAll();
+    return async () => {
+      healed.abort();
+      if (count(-1) === 0) await this.#retry(() => cordon(null), UNCORDON_ATTEMPTS);
+    };
+  }
+
+  async #rollOut(
+    { object, image, container }: ActionStep & { type: 'rollout' },
+    path: string,
+  ): Promise<unknown> {
+    const { client } = this.#world;
+    const workload = client.resource<KubeObject<any>>(object.kind).ref(path);
+    const current: KubeObject<any> = await workload.get();
+    const containers: { name: string; image?: string }[] | undefined =
+      current.spec?.template?.spec?.containers;
+    if (!containers) throw new TroupeError('INVALID', `${labelOf(current)} has no pod template`);
+    const changed = containers.find(({ name }) => name === (container ?? name));
+    if (!changed) throw new TroupeError('INVALID', `${labelOf(current)} has no container "${container}"`);
+    if (image === undefined) return new Rollout(client, workload).restart();
+    changed.image = image;
+    return client.patch(object.kind, path, { spec: { template: { spec: { containers } } } });
+  }
+
+  /** `finalAttempts` are made even after the fault phase has ended. */
+  async #retry(request: () => Promise<unknown>, finalAttempts = 0): Promise<void> {
+    for (let left = finalAttempts; !this.#signal.aborted || left-- > 0; ) {
+      try {
+        await request();
+        return;
+      } catch (error) {
+        if (!(error instanceof TroupeError && error.retry)) throw error;
+        await this.#world.clock.sleep(RETRY_MS);
+      }
+    }
+  }
+}
+
+function ignoring(...codes: TroupeError['code'][]): (error: unknown) => undefined {
+  return (error) => {
+    if (!hasCode(error, ...codes)) throw error;
+  };
+}

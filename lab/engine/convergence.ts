@@ -1,0 +1,101 @@
+// Decides whether a cluster has converged: objects have reached their desired state, and nodes run exactly that.
+import type { KubeObject } from '../../schemas/object.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import type { Problem } from './check.ts';
+import { hasCondition, labelOf, type ObjectIndex } from './objects.ts';
+import { type ClusterState, isFinished } from './state.ts';
+
+type Rule = (
+  object: KubeObject<any, any>,
+  state: ClusterState,
+  objects: ObjectIndex,
+) => string | false | undefined;
+
+const replicated: Rule = ({ metadata, spec, status = {} }) => {
+  const { observedGeneration = 0, replicas = 0, readyReplicas = 0 } = status;
+  if (observedGeneration < metadata.generation!) return 'has not observed its latest spec';
+  const isScaled = replicas === spec.replicas && readyReplicas === replicas;
+  return !isScaled && `has ${replicas} pods, ${readyReplicas} of them ready, but wants ${spec.replicas}`;
+};
+
+function outdated({ spec }: KubeObject<any>, wanted: number, updated = 0): string | false {
+  const { type, rollingUpdate } = spec.updateStrategy ?? {};
+  const isBehind = !spec.paused && type !== 'OnDelete' && updated < wanted - (rollingUpdate?.partition ?? 0);
+  return isBehind && `has updated ${updated} of ${wanted} pods`;
+}
+
+const rolledOut: Rule = (object, ...rest) =>
+  replicated(object, ...rest) || outdated(object, object.spec.replicas, object.status?.updatedReplicas);
+
+/** Causes come before their consequences, because only the first problem is reported. */
+const RULES: Readonly<Record<string, Rule>> = {
+  Node: (node) => !hasCondition(node, 'Ready') && 'is not Ready',
+  Pod: (pod, state) => podProblem(pod as Pod, state),
+  Deployment: rolledOut,
+  StatefulSet: rolledOut,
+  ReplicaSet: replicated,
+  ReplicationController: replicated,
+  DaemonSet: (set) => {
+    const { observedGeneration = 0, desiredNumberScheduled: wanted = 0, numberReady = 0 } = set.status ?? {};
+    if (observedGeneration < set.metadata.generation!) return 'has not observed its latest spec';
+    if (numberReady !== wanted) return `has ${numberReady} ready pods, but wants ${wanted}`;
+    return outdated(set, wanted, set.status.updatedNumberScheduled);
+  },
+  Job: (job) => {
+    const isIdle = job.spec.suspend || job.spec.parallelism === 0;
+    const hasEnded = hasCondition(job, 'Complete') || hasCondition(job, 'Failed');
+    return !isIdle && !hasEnded && !job.status?.active && 'is unfinished and has no active pod';
+  },
+  Service: (service, state) => {
+    const { namespace, name } = service.metadata;
+    const selector = serviceSelector(service);
+    if (!selector || state.isAvailable(`${namespace}/${name}`)) return false;
+    return (
+      state.readyPods({ namespace, selector }).length > 0 && 'is unavailable although it selects ready pods'
+    );
+  },
+};
+
+/** Empty for a Service that selects no pods. */
+export function serviceSelector({ spec }: KubeObject<any>): string {
+  const labels = Object.entries(spec.type === 'ExternalName' ? {} : (spec.selector ?? {}));
+  return labels.map(([key, value]) => `${key}=${value}`).join();
+}
+
+/** The first reason why the cluster has not converged. */
+export function convergenceProblem(state: ClusterState, objects: ObjectIndex): Problem | undefined {
+  const problem = (object: KubeObject, reason: string): Problem => {
+    const related = [object, ...objects.controllersOf(object)].map(labelOf);
+    return { subject: related.at(-1)!, message: `${labelOf(object)} ${reason}`, related };
+  };
+  for (const { object, quarantine } of objects.all()) {
+    if (quarantine !== undefined) return problem(object, `is quarantined: ${quarantine}`);
+    if (object.metadata.deletionTimestamp) return problem(object, 'is still terminating');
+  }
+  for (const [kind, rule] of Object.entries(RULES)) {
+    for (const object of objects.list(kind)) {
+      const reason = rule(object, state, objects);
+      if (reason) return problem(object, reason);
+    }
+  }
+  for (const { node, namespace, pod, podUid } of state.containers) {
+    const stored = objects.get('Pod', `${namespace}/${pod}`)?.object as Pod | undefined;
+    if (stored?.metadata.uid === podUid && stored.spec?.nodeName === node) continue;
+    const label = `Pod ${namespace}/${pod}`;
+    return {
+      subject: 'orphans',
+      message: `${node} runs ${label}, which is not bound to it`,
+      related: [label],
+    };
+  }
+  return undefined;
+}
+
+function podProblem(pod: Pod, state: ClusterState): string | false {
+  if (isFinished(pod)) return false;
+  if (hasCondition(pod, 'Ready')) return !state.isServing(pod) && 'is reported Ready, but does not serve';
+  const { phase, conditions = [], initContainerStatuses = [], containerStatuses = [] } = pod.status ?? {};
+  const waiting = [...initContainerStatuses, ...containerStatuses].find((one) => one.state?.waiting);
+  const cause = waiting?.state?.waiting ?? conditions.find(({ status }) => status === 'False');
+  return [`is ${phase} and not ready`, cause?.reason, cause?.message].filter(Boolean).join(': ');
+}

@@ -1,0 +1,42 @@
+// Explains a failure in a few lines: the faults and user steps, what followed, and the violated check.
+import type { StepResult, Violation } from './result.ts';
+
+export interface TimedLine {
+  readonly atMs: number;
+  readonly text: string;
+}
+
+const MAX_STEPS = 8;
+const MAX_NAMED_HITS = 3;
+
+/** `1m5.25s`. */
+export function formatMs(ms: number): string {
+  const whole = Math.round(ms);
+  const [minutes, seconds] = [Math.floor(whole / 60_000), (whole % 60_000) / 1_000];
+  return minutes > 0 ? `${minutes}m${seconds > 0 ? `${seconds}s` : ''}` : `${seconds}s`;
+}
+
+export function explain(
+  steps: readonly StepResult[],
+  violation: Violation,
+  chain: readonly TimedLine[] = [],
+): string[] {
+  const byTime = (left: TimedLine, right: TimedLine): number => left.atMs - right.atMs;
+  const causes = steps
+    .filter(({ hits }) => hits > 0)
+    .map(stepLine)
+    .sort(byTime)
+    .slice(-MAX_STEPS);
+  const verdict = { atMs: violation.atMs, text: `violated ${violation.invariant}: ${violation.message}` };
+  return [...[...causes, ...chain].sort(byTime), verdict].map(
+    ({ atMs, text }) => `${formatMs(atMs).padStart(10)}  ${text}`,
+  );
+}
+
+function stepLine({ stepId, type, name, isFault, spans, hitCounts }: StepResult): TimedLine {
+  const hits = Object.entries(hitCounts).map(([what, count]) => (count > 1 ? `${what} ×${count}` : what));
+  const more = hits.length > MAX_NAMED_HITS ? ` and ${hits.length - MAX_NAMED_HITS} more` : '';
+  const what = hits.slice(0, MAX_NAMED_HITS).join(', ') + more;
+  const text = isFault ? `fault ${type} hit ${what}` : `step ${type} ${what}`;
+  return { atMs: spans[0]!.startMs, text: `${text} (${name ?? stepId})` };
+}

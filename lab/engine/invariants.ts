@@ -1,0 +1,129 @@
+// The built-in invariants. They judge by what is really running, not only by the status of objects.
+import { desiredOf } from '../../actors/disruption/budget.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { orThrow } from '../../schemas/or-throw.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { formatSelector, selectorOf } from '../../schemas/selector.ts';
+import type { InvariantSpec } from '../scenarios/scenario.ts';
+import type { Check } from './check.ts';
+import { convergenceProblem, serviceSelector } from './convergence.ts';
+import { labelOf, type ObjectIndex, pathOf } from './objects.ts';
+import type { ClusterState, StateFilter } from './state.ts';
+
+type Problems = Check['problems'];
+
+/** Returns a check for one run. */
+export function builtInCheck(spec: InvariantSpec, objects: ObjectIndex): Check {
+  const check = (problems: Problems, limitMs = 0, mode: Check['mode'] = 'always'): Check => ({
+    id: spec.id,
+    name: spec.name ?? spec.type,
+    mode,
+    limitMs,
+    problems,
+  });
+  switch (spec.type) {
+    case 'service-available':
+      return check(serviceAvailable(spec.service, objects), spec.maxGapMs);
+    case 'min-ready':
+      return check(minReady(spec), spec.maxGapMs);
+    case 'disruption-budgets':
+      return check(budgetsKept(objects));
+    case 'single-writer':
+      return check(singleWriter(objects));
+    case 'converges':
+      return check((state) => [convergenceProblem(state, objects) ?? []].flat(), spec.withinMs, 'eventually');
+  }
+}
+
+function podLabels(state: ClusterState, filter: StateFilter): string[] {
+  return state.list('Pod', filter).map(labelOf);
+}
+
+/** Without a name, it covers each Service with a selector from the first time that it is available. */
+function serviceAvailable(named: string | undefined, objects: ObjectIndex): Problems {
+  const covered = new Set(named ? [named] : []);
+  return (state) =>
+    (named ? [named] : objects.list('Service').filter(serviceSelector).map(pathOf)).flatMap((name) => {
+      const isAvailable = state.isAvailable(name);
+      if (isAvailable) covered.add(name);
+      if (isAvailable || !covered.has(name)) return [];
+      const service = objects.get('Service', name)?.object;
+      const subject = `Service ${name}`;
+      const filter = service && { namespace: service.metadata.namespace, selector: serviceSelector(service) };
+      const message = `${subject} ${service ? 'has no ready endpoint that serves' : 'does not exist'}`;
+      return [{ subject, message, related: [subject, ...(filter ? podLabels(state, filter) : [])] }];
+    });
+}
+
+function minReady({ namespace, selector, min }: InvariantSpec & { type: 'min-ready' }): Problems {
+  return (state) => {
+    const { length } = state.readyPods({ namespace, selector });
+    if (length >= min) return [];
+    const message = `${length} of the required ${min} pods with ${selector} are ready and serve`;
+    return [{ subject: selector, message, related: podLabels(state, { namespace, selector }) }];
+  };
+}
+
+/** Any loss of a pod counts, voluntary or not. Scaling up raises the requirement, but is no disruption. */
+function budgetsKept(objects: ObjectIndex): Problems {
+  const healthyBefore = new Map<string, number>();
+  return (state) =>
+    objects.list<KubeObject<any>>('PodDisruptionBudget').flatMap((budget) => {
+      if (!budget.spec?.selector) return [];
+      const subject = labelOf(budget);
+      const selector = formatSelector(orThrow(selectorOf(budget.spec.selector)));
+      const filter = { namespace: budget.metadata.namespace, selector };
+      const healthy = state.readyPods(filter).length;
+      const hasDropped = healthy < (healthyBefore.get(subject) ?? 0);
+      healthyBefore.set(subject, healthy);
+      if (!hasDropped) return [];
+      const desired = desiredOf(budget.spec, expectedPods(state.list<Pod>('Pod', filter), objects));
+      const message = `${subject} requires ${desired} healthy pods, but has ${healthy}`;
+      return healthy < desired ? [{ subject, message, related: podLabels(state, filter) }] : [];
+    });
+}
+
+function expectedPods(pods: readonly Pod[], objects: ObjectIndex): number {
+  const workloads = pods.map((pod): KubeObject<any> => {
+    const [owner, above] = objects.controllersOf(pod) as KubeObject<any>[];
+    if (above?.kind === 'Deployment') return above;
+    return owner?.spec?.replicas === undefined ? pod : owner;
+  });
+  return [...new Set(workloads)].reduce((sum, { spec }) => sum + (spec.replicas ?? 1), 0);
+}
+
+/** At most one pod has running containers that mount a claim for writing, unless the claim is ReadWriteMany. */
+function singleWriter(objects: ObjectIndex): Problems {
+  // A deleted pod is remembered for as long as its containers run.
+  let pods = new Map<string | undefined, Pod | undefined>();
+  return (state) => {
+    pods = new Map(state.containers.map(({ podUid }) => [podUid, pods.get(podUid)]));
+    for (const pod of objects.list<Pod>('Pod')) pods.set(pod.metadata.uid, pod);
+    const writers = new Map<string, Set<Pod>>();
+    for (const { podUid, name } of state.containers) {
+      const pod = pods.get(podUid);
+      for (const claim of pod ? writtenClaims(pod, name) : [])
+        writers.set(claim, (writers.get(claim) ?? new Set<Pod>()).add(pod!));
+    }
+    return [...writers].flatMap(([claim, [...all]]) => {
+      if (all.length < 2) return [];
+      if (state.get('PersistentVolumeClaim', claim)?.spec.accessModes?.includes('ReadWriteMany')) return [];
+      const subject = `PersistentVolumeClaim ${claim}`;
+      const names = all.map(({ metadata, spec }) => `${metadata.name} on ${spec!.nodeName}`).join(', ');
+      return [
+        { subject, message: `${subject} has ${all.length} writers: ${names}`, related: all.map(labelOf) },
+      ];
+    });
+  };
+}
+
+function writtenClaims({ metadata, spec }: Pod, container: string): string[] {
+  const { initContainers = [], containers, volumes = [] } = spec!;
+  const mounts =
+    [...initContainers, ...containers].find(({ name }) => name === container)?.volumeMounts ?? [];
+  return volumes.flatMap(({ name, persistentVolumeClaim: claim }) =>
+    claim && !claim.readOnly && mounts.some((mount) => mount.name === name && !mount.readOnly)
+      ? [`${metadata.namespace}/${claim.claimName}`]
+      : [],
+  );
+}

@@ -1,0 +1,172 @@
+// Runs a scenario in any world: applies the manifests and lets them settle, injects the faults, heals them and waits
+// for the recovery. Invariants are checked from the start of the fault phase.
+import { sharedEnding } from '../../messaging/ending.ts';
+import { seededRandom } from '../../messaging/memory/index.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { BUILT_IN, type KindTable } from '../../schemas/kinds.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import type { Scenario } from '../scenarios/scenario.ts';
+import type { Problem } from './check.ts';
+import { convergenceProblem } from './convergence.ts';
+import { explain, formatMs } from './explanation.ts';
+import { checkReferences } from './input-errors.ts';
+import { builtInCheck } from './invariants.ts';
+import { Monitor } from './monitor.ts';
+import { planOf } from './plan.ts';
+import type { RunResult, Seed, Violation } from './result.ts';
+import { Scheduler } from './scheduler.ts';
+import { ClusterState } from './state.ts';
+import type { Invariant } from './user-invariants.ts';
+import type { LabWorld } from './world.ts';
+
+const POLL_MS = 1_000;
+/** Consecutive polls that must find the cluster converged, since a controller may be about to act. */
+const STABLE_POLLS = 2;
+const SETUP_MS = 600_000;
+/** Without a `converges` invariant, the run waits at most this long for the cluster to recover. */
+const RECOVERY_MS = 60_000;
+/** Other objects depend on these kinds, so they are applied first. */
+const FIRST_KINDS = [
+  'Namespace',
+  'CustomResourceDefinition',
+  'PriorityClass',
+  'StorageClass',
+  'ServiceAccount',
+];
+
+export interface RunOptions {
+  readonly objects: readonly KubeObject[];
+  readonly scenario: Scenario;
+  readonly seed: Seed;
+  readonly invariants?: readonly Invariant[];
+  /** Ids of planned steps to leave out. */
+  readonly skip?: readonly string[];
+  /** Heals the faults and rejects with the signal's reason. */
+  readonly signal?: AbortSignal;
+  readonly onPhase?: (phase: 'faults' | 'recovery') => void;
+}
+
+/**
+ * Resolves when all faults are healed, whether or not an invariant was violated. Errors: those of the API for a
+ * manifest, with `details.objectIndex`; `INVALID` for the scenario, with `details.causes`.
+ */
+export async function runScenario(world: LabWorld, options: RunOptions): Promise<RunResult> {
+  const { scenario, seed, signal } = options;
+  const warnings = await applyManifests(world, options);
+  const kinds = await world.client.kinds.refresh();
+  const setupMs = scenario.images.reduce(
+    (sum, one) => sum + (one.pullTimeMs ?? 0) + (one.startTimeMs ?? 0),
+    SETUP_MS,
+  );
+  const problem = await settle(world, setupMs, signal);
+  signal?.throwIfAborted();
+  checkReferences(scenario, world.objects, kinds);
+  const outcome = problem ? failedSetup(problem, setupMs) : await runFaults(world, options, kinds);
+  for (const { service, spans } of outcome.timeline.services) {
+    if (!spans.some(({ available }) => available)) warnings.push(`Service ${service} was never available`);
+  }
+  const explanation = outcome.violation ? explain(outcome.steps, outcome.violation) : [];
+  return { scenario: scenario.name, seed, ...outcome, explanation, warnings };
+}
+
+type Outcome = Pick<RunResult, 'endMs' | 'steps' | 'timeline' | 'violation'>;
+
+/** Resolves to the warnings of the API. */
+async function applyManifests({ client }: LabWorld, { scenario, objects }: RunOptions): Promise<string[]> {
+  for (const { name, taints } of scenario.cluster.nodes) {
+    if (taints?.length) await client.patch('nodes', name, { spec: { taints } });
+  }
+  const rank = (object: KubeObject): number =>
+    FIRST_KINDS.indexOf(object?.kind) + 1 || FIRST_KINDS.length + 1;
+  const warnings: string[] = [];
+  for (const [objectIndex, object] of [...objects.entries()].sort(([, a], [, b]) => rank(a) - rank(b))) {
+    try {
+      const applied = await client.apply(object, { fieldValidation: 'Strict' });
+      warnings.push(...applied.flatMap((one) => one.warnings));
+    } catch (cause) {
+      if (!(cause instanceof TroupeError)) throw cause;
+      throw new TroupeError(cause.code, cause.message, { details: { ...cause.details, objectIndex }, cause });
+    }
+  }
+  return warnings;
+}
+
+/** Resolves to the reason if the cluster has not converged in time. */
+async function settle(world: LabWorld, withinMs: number, signal?: AbortSignal): Promise<Problem | undefined> {
+  const { clock, objects } = world;
+  const deadline = clock.monotonic() + withinMs;
+  for (let stable = 0; stable < STABLE_POLLS && !signal?.aborted; ) {
+    await clock.sleep(POLL_MS, signal);
+    const problem = convergenceProblem(new ClusterState(world, BUILT_IN, 0), objects);
+    if (problem && clock.monotonic() >= deadline) return problem;
+    stable = problem ? 0 : stable + 1;
+  }
+  return undefined;
+}
+
+function failedSetup(problem: Problem, withinMs: number): Outcome {
+  const message = `the manifests did not settle within ${formatMs(withinMs)}, before any fault: ${problem.message}`;
+  const violation = { id: 'setup', invariant: 'converges', ...problem, message, sinceMs: 0, atMs: 0 };
+  return { endMs: 0, steps: [], timeline: { pods: [], services: [], isTruncated: false }, violation };
+}
+
+async function runFaults(world: LabWorld, options: RunOptions, kinds: KindTable): Promise<Outcome> {
+  const { scenario, seed, invariants = [], skip = [], signal, onPhase } = options;
+  const { clock, objects } = world;
+  const { durationMs } = scenario;
+  const startedAt = clock.monotonic();
+  const elapsedMs = (): number => clock.monotonic() - startedAt;
+  const [phase, run] = [sharedEnding(), sharedEnding()];
+  const errors: unknown[] = [];
+  let violation: Violation | undefined;
+  const end = (): void => run.abort();
+  const onError = (error: unknown): void => {
+    errors.push(error);
+    end();
+  };
+  signal?.addEventListener('abort', end);
+  onPhase?.('faults');
+  const monitor = new Monitor({
+    world,
+    checks: [...scenario.invariants.map((spec) => builtInCheck(spec, objects)), ...invariants],
+    state: () => new ClusterState(world, kinds, elapsedMs()),
+    onViolation: (found) => {
+      violation = found;
+      end();
+    },
+    onError,
+  });
+  const random = seededRandom(seed).fork('scenario');
+  const plan = planOf(scenario, random);
+  const scheduler = new Scheduler({
+    world,
+    plan,
+    random,
+    skip,
+    durationMs,
+    elapsedMs,
+    signal: phase.signal,
+    onError,
+  });
+  const healed = run.signal.aborted ? undefined : scheduler.run();
+  await clock.sleep(durationMs, run.signal);
+  phase.abort();
+  await healed;
+  if (!run.signal.aborted) {
+    onPhase?.('recovery');
+    monitor.startRecovery();
+    await settle(world, RECOVERY_MS, run.signal);
+    while (!run.signal.aborted && !monitor.isSatisfied) await clock.sleep(POLL_MS, run.signal);
+  }
+  monitor.stop();
+  signal?.removeEventListener('abort', end);
+  signal?.throwIfAborted();
+  if (errors.length > 0) throw errors[0];
+  const endMs = violation?.atMs ?? Math.round(elapsedMs());
+  return {
+    endMs,
+    steps: scheduler.results(endMs),
+    timeline: monitor.timeline,
+    ...(violation && { violation }),
+  };
+}

@@ -1,0 +1,166 @@
+// Runs the planned steps of the fault phase, counts what each one hits, and heals every fault when the phase ends.
+import type { Random } from '../../messaging/ports.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { FaultStep } from '../scenarios/scenario.ts';
+import { ApiSteps } from './api-steps.ts';
+import { invalidField } from './input-errors.ts';
+import { durationOf, isFault, type Plan, type PlannedStep, plannedSteps } from './plan.ts';
+import type { StepResult } from './result.ts';
+import { candidatesOf, matcherOf, type TargetedFault } from './targets.ts';
+import type { FaultTarget, Heal, Injection, LabWorld, WorldFault } from './world.ts';
+
+/**
+ * A fault hits up to this long after its target's state was committed. That is the round trip of a simulated write,
+ * so the fault comes before the effects of the state in some seeds and after them in others.
+ */
+const STATE_WINDOW_MS = 2;
+/** Further names are counted as `others`. */
+const MAX_HIT_NAMES = 20;
+/** Bounds `count: all` with a state, where each hit can cause the next, as when every new pod is killed. */
+const MAX_STATE_TARGETS = 250;
+
+export interface SchedulerOptions {
+  readonly world: LabWorld;
+  readonly plan: Plan;
+  readonly random: Random;
+  readonly skip: readonly string[];
+  readonly durationMs: number;
+  readonly elapsedMs: () => number;
+  /** Aborted at the end of the fault phase. */
+  readonly signal: AbortSignal;
+  readonly onError: (error: unknown) => void;
+}
+
+interface Progress {
+  readonly random: Random;
+  readonly spans: { startMs: number; endMs: number; target?: string }[];
+  readonly counts: Map<string, number>;
+  readonly hit: Injection['hit'];
+}
+
+export class Scheduler {
+  readonly #options: SchedulerOptions;
+  readonly #api: ApiSteps;
+  readonly #progress = new Map<PlannedStep, Progress>();
+
+  constructor(options: SchedulerOptions) {
+    this.#options = options;
+    this.#api = new ApiSteps(options.world, options.signal);
+    for (const planned of plannedSteps(options.plan)) {
+      if (options.skip.includes(planned.id) || planned.step.type === 'wait') continue;
+      const counts = new Map<string, number>();
+      const hit = (what: string): void => {
+        const name = counts.has(what) || counts.size < MAX_HIT_NAMES ? what : 'others';
+        counts.set(name, (counts.get(name) ?? 0) + 1);
+      };
+      this.#progress.set(planned, { random: options.random.fork(planned.id), spans: [], counts, hit });
+    }
+  }
+
+  results(endMs: number): StepResult[] {
+    return [...this.#progress].map(([{ id, step }, { spans, counts }]) => ({
+      id,
+      stepId: step.id,
+      type: step.type,
+      ...(step.name !== undefined && { name: step.name }),
+      isFault: isFault(step),
+      spans: spans.map((span) => ({ ...span, endMs: Math.max(span.startMs, Math.min(span.endMs, endMs)) })),
+      hits: [...counts.values()].reduce((sum, count) => sum + count, 0),
+      hitCounts: Object.fromEntries(counts),
+    }));
+  }
+
+  /** Resolves when all steps have ended and all faults are healed. Errors go to `onError`. */
+  async run(plan: Plan = this.#options.plan): Promise<void> {
+    await this.#sleep(plan.atMs);
+    if (this.#options.signal.aborted) return;
+    if (!('members' in plan)) await this.#runStep(plan).catch(this.#options.onError);
+    else if (plan.isSerial) for (const member of plan.members) await this.run(member);
+    else await Promise.all(plan.members.map((member) => this.run(member)));
+  }
+
+  async #runStep(planned: PlannedStep): Promise<void> {
+    const { step } = planned;
+    const progress = this.#progress.get(planned);
+    // A skipped step still takes its time, so that the steps after it keep their moments.
+    if (!progress || step.type === 'wait') return this.#sleep(durationOf(step));
+    if (isFault(step))
+      return 'target' in step ? this.#hitTargets(step, progress) : this.#hold(step, progress);
+    const endSpan = this.#startSpan(progress);
+    try {
+      await this.#api.act(step, progress.hit);
+    } catch (error) {
+      throw error instanceof TroupeError ? invalidField(step.id, error.message) : error;
+    }
+    endSpan();
+  }
+
+  async #hitTargets(fault: TargetedFault, progress: Progress): Promise<void> {
+    const { world, signal, onError } = this.#options;
+    const { state } = fault.target;
+    const count = fault.count !== 'all' ? fault.count : state ? MAX_STATE_TARGETS : Number.POSITIVE_INFINITY;
+    const held = new Map<string, Promise<void>>();
+    while (!signal.aborted) {
+      for (const target of candidatesOf(fault, world, progress.random)) {
+        if (held.size < count && !held.has(target.name))
+          held.set(target.name, this.#hold(fault, progress, target).catch(onError));
+      }
+      if (state === undefined || held.size >= count) break;
+      await this.#nextMatch(fault);
+      await this.#sleep(progress.random.next() * STATE_WINDOW_MS);
+    }
+    await Promise.all(held.values());
+  }
+
+  #nextMatch({ target }: TargetedFault): Promise<void> {
+    const { world, signal } = this.#options;
+    const isMatch = matcherOf(target);
+    return new Promise((resolve) => {
+      const done = (): void => {
+        unsubscribe();
+        signal.removeEventListener('abort', done);
+        resolve();
+      };
+      const unsubscribe = world.objects.onChange((stored) => isMatch(stored) && done());
+      signal.addEventListener('abort', done);
+    });
+  }
+
+  /** Injects the fault, waits for its duration and heals it. */
+  async #hold(fault: FaultStep, progress: Progress, target?: FaultTarget): Promise<void> {
+    const { random, hit } = progress;
+    const leftMs = Math.max(0, this.#options.durationMs - this.#options.elapsedMs());
+    const endSpan = this.#startSpan(progress, target);
+    const heal = await this.#inject(fault, {
+      target,
+      durationMs: Math.min(durationOf(fault), leftMs),
+      random,
+      hit,
+    });
+    await this.#sleep(durationOf(fault));
+    endSpan();
+    await heal?.();
+  }
+
+  async #inject(fault: FaultStep, injection: Injection): Promise<Heal | undefined> {
+    const { target, hit } = injection;
+    if (fault.type === 'node-drain') return this.#api.drain(target!.name, hit);
+    if (fault.type !== 'pod-kill') return this.#options.world.inject(fault as WorldFault, injection);
+    if (target?.kind === 'Pod') await this.#api.killPod(target.pod, hit);
+    return undefined;
+  }
+
+  #startSpan({ spans }: Progress, target?: FaultTarget): () => void {
+    const now = (): number => Math.round(this.#options.elapsedMs());
+    const span = { startMs: now(), endMs: Number.POSITIVE_INFINITY, ...(target && { target: target.name }) };
+    spans.push(span);
+    return () => {
+      span.endMs = now();
+    };
+  }
+
+  async #sleep(ms: number): Promise<void> {
+    const { world, durationMs, signal } = this.#options;
+    if (ms > 0) await world.clock.sleep(Math.min(ms, durationMs + 1), signal);
+  }
+}

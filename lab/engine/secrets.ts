@@ -1,0 +1,48 @@
+// Replaces the values of Secrets with placeholders, so that no result, replay file or report can contain them.
+import type { KubeObject } from '../../schemas/object.ts';
+import { isPlainObject } from '../../schemas/shape.ts';
+import type { Step } from '../scenarios/scenario.ts';
+
+const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
+
+/** Keys whose values must have a format. */
+const FORMATTED = new Map([
+  ['.dockerconfigjson', '{"auths":{}}'],
+  ['.dockercfg', '{}'],
+]);
+
+/** Idempotent. The keys stay, and every value becomes `placeholder`. */
+export function withoutSecretValues<T extends KubeObject>(
+  objects: readonly T[],
+  placeholder = 'redacted',
+): T[] {
+  const replace = (values: unknown, encoding: BufferEncoding): unknown => {
+    if (!isPlainObject(values)) return placeholder;
+    const valueFor = (key: string): string =>
+      Buffer.from(FORMATTED.get(key) ?? placeholder).toString(encoding);
+    return Object.fromEntries(Object.keys(values).map((key) => [key, valueFor(key)]));
+  };
+  return objects.map((object) => {
+    if (object?.kind !== 'Secret') return object;
+    const secret: T & { data?: unknown; stringData?: unknown } = JSON.parse(JSON.stringify(object));
+    if (secret.data) secret.data = replace(secret.data, 'base64');
+    if (secret.stringData) secret.stringData = replace(secret.stringData, 'utf8');
+    delete secret.metadata?.annotations?.[LAST_APPLIED];
+    return secret;
+  });
+}
+
+/** Each step gets its own placeholder, so that applying a Secret again still changes it, unless it is immutable. */
+export function stepsWithoutSecretValues(steps: readonly Step[]): Step[] {
+  return steps.map((step) => {
+    if ('steps' in step) return { ...step, steps: stepsWithoutSecretValues(step.steps) };
+    if (step.type !== 'apply') return step;
+    const objects = step.objects.flatMap((object) =>
+      withoutSecretValues(
+        [object],
+        'immutable' in object && object.immutable ? undefined : `redacted ${step.id}`,
+      ),
+    );
+    return { ...step, objects };
+  });
+}

@@ -1,0 +1,98 @@
+// What an invariant sees: the stored objects, the states of their actors, and what is really running.
+import type { TypedKind } from '../../messaging/client/handle.ts';
+import type { Kinds } from '../../messaging/client/kind-types.ts';
+import { kindNamed } from '../../messaging/client/target.ts';
+import type { KindTable } from '../../schemas/kinds.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { orThrow } from '../../schemas/or-throw.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { matches, parseSelector } from '../../schemas/selector.ts';
+import { hasCondition, type StoredObject } from './objects.ts';
+import type { LabWorld, RunningContainer } from './world.ts';
+
+export interface StateFilter {
+  readonly namespace?: string;
+  /** A label selector, such as `app=shop`. */
+  readonly selector?: string;
+}
+
+type KindRef = string | TypedKind<any, any>;
+
+/** The cluster at one instant. Do not change the objects. Names are `namespace/name`, or `name` in `default`. */
+export class ClusterState {
+  /** Milliseconds since the start of the fault phase. */
+  readonly timeMs: number;
+  readonly #world: LabWorld;
+  readonly #kinds: KindTable;
+  #serving: Set<string> | undefined;
+
+  /** @internal */
+  constructor(world: LabWorld, kinds: KindTable, timeMs: number) {
+    this.#world = world;
+    this.#kinds = kinds;
+    this.timeMs = timeMs;
+  }
+
+  /** Includes the containers of deleted pods that a partitioned node still runs. */
+  get containers(): readonly RunningContainer[] {
+    return this.#world.containers();
+  }
+
+  list<K extends keyof Kinds>(kind: K, filter?: StateFilter): Kinds[K][];
+  list<T>(kind: TypedKind<T, any>, filter?: StateFilter): T[];
+  list<T = KubeObject<any, any>>(kind: string, filter?: StateFilter): T[];
+  list(kind: KindRef, { namespace, selector = '' }: StateFilter = {}): unknown[] {
+    const labels = orThrow(parseSelector(selector));
+    return this.#world.objects
+      .list(this.#kindOf(kind))
+      .filter(
+        ({ metadata }) =>
+          (!namespace || metadata.namespace === namespace) && matches(labels, metadata.labels),
+      );
+  }
+
+  get<K extends keyof Kinds>(kind: K, name: string): Kinds[K] | undefined;
+  get<T>(kind: TypedKind<T, any>, name: string): T | undefined;
+  get<T = KubeObject<any, any>>(kind: string, name: string): T | undefined;
+  get(kind: KindRef, name: string): unknown {
+    return this.#stored(kind, name)?.object;
+  }
+
+  /** The state value of the object's actor, such as `running`. */
+  actorState(kind: KindRef, name: string): unknown {
+    return this.#stored(kind, name)?.state;
+  }
+
+  /** Whether the Service has a ready endpoint that really serves. */
+  isAvailable(service: string): boolean {
+    return this.#world.isAvailable(service.includes('/') ? service : `default/${service}`);
+  }
+
+  /** Whether all containers of the pod run and serve, whatever its status says. */
+  isServing({ metadata, spec }: Pod): boolean {
+    this.#serving ??= new Set(
+      this.containers.filter((one) => one.isServing).map((one) => `${one.podUid} ${one.name}`),
+    );
+    return spec!.containers.every(({ name }) => this.#serving!.has(`${metadata.uid} ${name}`));
+  }
+
+  /** The pods that are Ready, are not terminating and really serve. */
+  readyPods(filter?: StateFilter): Pod[] {
+    return this.list<Pod>('Pod', filter).filter(
+      (pod) => hasCondition(pod, 'Ready') && !pod.metadata.deletionTimestamp && this.isServing(pod),
+    );
+  }
+
+  #kindOf(kind: KindRef): string {
+    return (typeof kind === 'string' ? kindNamed(kind, this.#kinds) : kind.kind).kind;
+  }
+
+  #stored(kind: KindRef, name: string): StoredObject | undefined {
+    const { objects } = this.#world;
+    return objects.get(this.#kindOf(kind), name) ?? objects.get(this.#kindOf(kind), `default/${name}`);
+  }
+}
+
+export function isFinished({ status }: Pod): boolean {
+  return status?.phase === 'Succeeded' || status?.phase === 'Failed';
+}

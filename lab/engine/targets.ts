@@ -1,0 +1,79 @@
+// Finds what a fault can hit. A target selects objects, and the type of the fault says whether it hits their pods,
+// the nodes of those pods, or the hosts that run their actors.
+import type { Random } from '../../messaging/ports.ts';
+import { orThrow } from '../../schemas/or-throw.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { matches, parseSelector } from '../../schemas/selector.ts';
+import type { FaultStep, Target } from '../scenarios/scenario.ts';
+import { pathOf, type StoredObject, statePaths } from './objects.ts';
+import { isFinished } from './state.ts';
+import type { FaultTarget, LabWorld } from './world.ts';
+
+export type TargetedFault = Extract<FaultStep, { readonly target: Target }>;
+
+/** Other names for states. A pod is binding from its first offer to a node until that node reports it. */
+export const STATE_ALIASES: Readonly<Record<string, ReadonlyMap<string, readonly string[]>>> = {
+  Pod: new Map([['binding', ['placing', 'bound']]]),
+};
+
+export function victimKind({ type, target }: TargetedFault): FaultTarget['kind'] {
+  if (type.startsWith('host-')) return 'Host';
+  if (type === 'pod-kill' || type === 'container-kill' || type === 'probe-failure') return 'Pod';
+  const hitsAnyMachine = type === 'partition' || type === 'clock-skew' || type === 'disk-full';
+  return hitsAnyMachine && target.kind === 'Host' ? 'Host' : 'Node';
+}
+
+export function matcherOf({
+  kind,
+  namespace,
+  name,
+  selector,
+  state,
+}: Target): (stored: StoredObject) => boolean {
+  const labels = orThrow(parseSelector(selector ?? ''));
+  const states = state === undefined ? undefined : (STATE_ALIASES[kind]?.get(state) ?? [state]);
+  return ({ object, state: value }) =>
+    object.kind === kind &&
+    (namespace === undefined || object.metadata.namespace === namespace) &&
+    (name === undefined || object.metadata.name === name) &&
+    matches(labels, object.metadata.labels) &&
+    (!states || statePaths(value).some((path) => states.includes(path)));
+}
+
+/** Everything that the fault could hit now, in an order drawn from `random`. */
+export function candidatesOf(fault: TargetedFault, world: LabWorld, random: Random): FaultTarget[] {
+  const { target } = fault;
+  const found: FaultTarget[] =
+    target.kind === 'Host'
+      ? world.hosts.filter((name) => name === (target.name ?? name)).map((name) => ({ kind: 'Host', name }))
+      : world.objects
+          .all(target.kind)
+          .filter(matcherOf(target))
+          .flatMap((stored) => victimsOf(fault, stored, world));
+  const placeOf = (one: FaultTarget): string =>
+    one.kind === 'Pod' ? `${one.pod.spec?.nodeName} ${one.name}` : one.name;
+  return [...new Map(found.map((one) => [one.name, one])).values()]
+    .sort((left, right) => (placeOf(left) < placeOf(right) ? -1 : 1))
+    .map((one) => ({ one, rank: random.next() }))
+    .sort((left, right) => left.rank - right.rank)
+    .map(({ one }) => one);
+}
+
+function victimsOf(fault: TargetedFault, { key, object }: StoredObject, world: LabWorld): FaultTarget[] {
+  const { objects } = world;
+  const kind = victimKind(fault);
+  if (kind === 'Host') {
+    const name = world.hostOf(key);
+    return name === undefined ? [] : [{ kind, name }];
+  }
+  const { name } = object.metadata;
+  if (kind === 'Node' && object.kind === 'Node') return [{ kind, name }];
+  const belongs = (pod: Pod): boolean =>
+    object.kind === 'Node' ? pod.spec?.nodeName === name : objects.controllersOf(pod).includes(object);
+  const pods = object.kind === 'Pod' ? [object as Pod] : objects.list<Pod>('Pod').filter(belongs);
+  const active = pods.filter(
+    (pod) => fault.target.state || !(isFinished(pod) || pod.metadata.deletionTimestamp),
+  );
+  if (kind === 'Pod') return active.map((pod) => ({ kind, name: pathOf(pod), pod }));
+  return active.flatMap(({ spec }) => (spec?.nodeName ? [{ kind, name: spec.nodeName }] : []));
+}

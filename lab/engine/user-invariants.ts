@@ -1,0 +1,79 @@
+// Invariants that users write in TypeScript.
+import { stripVTControlCharacters } from 'node:util';
+import { fields, must, ofType, refuse, text } from '../../library/option-rules.ts';
+import { hasCode } from '../../schemas/errors.ts';
+import { parseDuration } from '../../schemas/time.ts';
+import type { Check } from './check.ts';
+import type { ClusterState } from './state.ts';
+
+/**
+ * Holds if it returns `true` or nothing. To fail, return `false` or a message, or throw as `expect` does. It must be
+ * synchronous.
+ */
+export type Condition =
+  | ((cluster: ClusterState) => boolean | string | undefined)
+  | ((cluster: ClusterState) => void);
+
+/** The result of {@link always} or {@link eventually}. */
+export type Invariant = Check;
+
+/** Milliseconds, or a duration such as `1m30s`. */
+type Duration = number | string;
+
+const MAX_MESSAGE_LENGTH = 1_000;
+
+const toMs = (value: unknown): number => (typeof value === 'string' ? parseDuration(value) : value) as number;
+const duration = must(
+  'milliseconds or a duration such as "30s"',
+  (value) => Number.isFinite(toMs(value)) && toMs(value) >= 0,
+);
+
+/**
+ * The condition must hold after every change and at every second, except for gaps of up to `maxGap`.
+ *
+ * @example
+ * always('two replicas serve', (cluster) => cluster.readyPods({ selector: 'app=shop' }).length >= 2);
+ */
+export function always(name: string, condition: Condition, options: { maxGap?: Duration } = {}): Invariant {
+  fields({ maxGap: duration })(options, 'always: options');
+  return invariantOf('always', name, condition, toMs(options.maxGap ?? 0));
+}
+
+/** The condition must hold at some time between the end of the fault phase and `within` later. Default: 10m. */
+export function eventually(
+  name: string,
+  condition: Condition,
+  options: { within?: Duration } = {},
+): Invariant {
+  fields({ within: duration })(options, 'eventually: options');
+  return invariantOf('eventually', name, condition, toMs(options.within ?? '10m'));
+}
+
+export function isInvariant(value: unknown): value is Invariant {
+  return typeof (value as Invariant | undefined)?.problems === 'function';
+}
+
+function invariantOf(mode: Check['mode'], name: string, condition: Condition, limitMs: number): Invariant {
+  text(name, `${mode}: name`);
+  ofType('function')(condition, `${mode}: condition`);
+  const problems: Check['problems'] = (state) => {
+    const message = failureOf(name, condition, state)?.slice(0, MAX_MESSAGE_LENGTH);
+    return message === undefined ? [] : [{ subject: '', message, related: [] }];
+  };
+  return { id: name, name, mode, limitMs, isPolled: true, problems };
+}
+
+function failureOf(name: string, condition: Condition, state: ClusterState): string | undefined {
+  let result: unknown;
+  try {
+    result = condition(state);
+  } catch (error) {
+    // An unknown kind or a malformed selector is a mistake in the invariant.
+    if (hasCode(error, 'UNSUPPORTED', 'BAD_REQUEST')) refuse(`invariant "${name}"`, error.message);
+    return stripVTControlCharacters(String((error as Error)?.message ?? error)).replace(/\s+/g, ' ');
+  }
+  if (result === true || result === undefined) return undefined;
+  if (result === false || typeof result === 'string') return result || 'the condition is false';
+  Promise.resolve(result).catch(() => {});
+  return refuse(`invariant "${name}"`, 'must synchronously return a boolean, a message or nothing');
+}
