@@ -10,9 +10,11 @@ import { limitRangeKind } from '../schemas/limit-range.ts';
 import { networkPolicyKind } from '../schemas/network-policy.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { resourceQuotaKind } from '../schemas/resource-quota.ts';
+import { FALLBACK_CLASS } from '../schemas/volume/default-class.ts';
 import { podTemplateKind } from '../schemas/workload/template-kind.ts';
 import { RBAC_DEFINITIONS } from './access/roles.ts';
 import { ServiceAccount } from './account/actor.ts';
+import { defaultAccount } from './account/namespace-defaults.ts';
 import { CustomResourceDefinition } from './cluster/custom/actor.ts';
 import { type KindHosts, startKindHosts } from './cluster/custom/kind-hosts.ts';
 import { registerCustomKinds } from './cluster/custom/registration.ts';
@@ -115,6 +117,8 @@ export interface StartHostOptions
   readonly services?: Partial<ServiceRanges>;
   /** Load balancer IPs, as comma-separated CIDRs or ranges. Used only if the cluster has no pool yet. */
   readonly loadBalancerPool?: string;
+  /** Gives a new cluster a default local-path StorageClass. Default: false. */
+  readonly defaultStorageClass?: boolean;
   /** Changes how much history the whole cluster keeps. Default: the stored setting. */
   readonly historyRetention?: Retention;
   /** Stores facts in a JetStream stream; `{}` keeps 24 hours and 256 MiB. Default: unchanged, at first off. */
@@ -161,7 +165,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   new FactRelay(kernel).start();
   let kinds: KindHosts;
   try {
-    await createFirst(kernel, ranges, pool);
+    await createFirst(kernel, ranges, pool, options);
     kinds = await startKindHosts({
       ...options,
       definitions: given.filter(({ isHosted }) => isHosted),
@@ -182,6 +186,7 @@ async function createFirst(
   { router, view, world }: Host,
   ranges: ServiceRanges,
   pool: KubeObject | undefined,
+  { defaultStorageClass }: StartHostOptions,
 ): Promise<void> {
   const namespaces = FIRST_NAMESPACES.map((name) => ({
     apiVersion: 'v1',
@@ -198,11 +203,16 @@ async function createFirst(
       if (!hasCode(error, 'ALREADY_EXISTS')) throw error;
     }
   };
+  const isNew = view.count('namespaces') === 0;
+  if (isNew && defaultStorageClass) await create('storageclasses', FALLBACK_CLASS);
   await Promise.all([
     ...namespaces.map((body) => create('namespaces', body)),
     ...FIRST_CLASSES.map((body) => create('priorityclasses', body)),
   ]);
-  await create('services', firstService(ranges));
+  await Promise.all([
+    create('services', firstService(ranges)),
+    ...(isNew ? FIRST_NAMESPACES : []).map((name) => create('serviceaccounts', defaultAccount(name))),
+  ]);
   if (pool === undefined) return;
   await create('configmaps', pool);
   const [wanted, is] = [poolTextIn(pool), poolTextIn(view.get(POOL_KEY)?.record.object)];

@@ -50,7 +50,13 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
   const given = { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool };
   const ending = new AbortController();
   try {
-    const host = await startHost({ world, cluster: context.cluster, name, ...given });
+    const host = await startHost({
+      world,
+      cluster: context.cluster,
+      name,
+      defaultStorageClass: true,
+      ...given,
+    });
     const { directory } = options;
     const desks = openDesks({ directory, host: name, context, world, bucket: host.kernel.bucket });
     void keepCredential({

@@ -143,9 +143,9 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     let kubeconfigPath: string | undefined;
     if (options.api) {
       const { serveOnLoopback } = await import('../daemon/gateway/loopback.ts');
+      if (time) closers.push(time.followRealTime());
       const api = await serveOnLoopback(cluster, await worldOf('gateway'));
       closers.push(api.close);
-      if (time) closers.push(time.followRealTime());
       kubeconfigPath = api.kubeconfigPath;
     }
     return new Cluster(

@@ -25,6 +25,10 @@ export const SUBJECTS = {
       'Messages from a node: its `api`, `mail`, `fact` and `cluster` subjects, behind this prefix. A ' +
       'node may publish only under its own name, so the subject authenticates the sender.',
   },
+  tunnel: {
+    form: 'troupe.<cluster>.from.<node>.tunnel',
+    about: "Opens a stream that carries one pod's TLS connection to a gateway of the Kubernetes API.",
+  },
   drain: {
     form: 'troupe.<cluster>.from.<node>.drain.<uid>, then troupe.<cluster>.from.<other>.drained.<node>.<uid>',
     about:
@@ -110,6 +114,7 @@ export function subjectsOf(cluster: string) {
       mail: (shard: number, id: ActorId) => `${from(node)}.mail.${shard}.${path(id)}`,
       fact: (id: ActorId, fact: string) => `${from(node)}.fact.${path(id)}.${fact}`,
       cluster: (verb: string) => `${from(node)}.cluster.${verb}`,
+      tunnel: `${from(node)}.tunnel`,
       drain: (uid: string) => `${from(node)}.drain.${toToken(uid)}`,
       drained: (asker: string, uid: string) => `${from(node)}.drained.${toToken(asker)}.${toToken(uid)}`,
     }),
@@ -119,6 +124,7 @@ export function subjectsOf(cluster: string) {
       mailShard: (shard: number) => `${root}.from.*.mail.${shard}.>`,
       facts: `${root}.from.*.fact.>`,
       cluster: `${root}.from.*.cluster.*`,
+      tunnel: `${root}.from.*.tunnel`,
       drain: `${root}.from.*.drain.*`,
       drained: (asker: string) => `${root}.from.*.drained.${toToken(asker)}.*`,
     },

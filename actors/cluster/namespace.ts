@@ -7,9 +7,11 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { namespaceKind } from '../../schemas/namespace.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
-import { createObject, outdated } from '../kernel/dispatch/writes.ts';
+import { DEFAULTS_WATCHES, missingDefaults } from '../account/namespace-defaults.ts';
+import { createObject, outdated, type Write } from '../kernel/dispatch/writes.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
 import type { ActorDefinition, PerformEffect } from '../kernel/registry/definition.ts';
+import type { View } from '../kernel/store/view.ts';
 import { namespaceMachine } from './namespace-machine.ts';
 
 /** Namespaces that every cluster has. */
@@ -40,20 +42,27 @@ const drain: PerformEffect = async (_params, scope) => {
   return undefined;
 };
 
-/** The namespace of `apiService` keeps that Service in existence. */
+/** Each namespace keeps its default objects in existence; that of `apiService` also that Service. */
 export function namespaceActor(apiService: KubeObject): ActorDefinition {
   const creation = createObject(serviceKind, apiService);
   const id = idOfKey(creation.key);
+  const missing = ({ metadata: { name, deletionTimestamp } }: KubeObject, view: View): Write[] => {
+    if (deletionTimestamp) return [];
+    return [
+      ...missingDefaults(name, view),
+      ...(name === id.namespace && !view.get(creation.key) ? [creation] : []),
+    ];
+  };
   return defineKind({
     schema: namespaceKind,
     machine: namespaceMachine,
     events: NamespaceEmpty,
     watches: [
+      ...DEFAULTS_WATCHES,
       { kind: serviceKind, references: ({ metadata }) => (metadata.name === id.namespace ? [id] : []) },
     ],
-    needsReconcile: (_entry, view) => !view.get(creation.key),
-    observe: ({ self, view }) =>
-      outdated(self.name === id.namespace && !view.get(creation.key) ? [creation] : []),
+    needsReconcile: ({ record }, view) => missing(record.object, view).length > 0,
+    observe: ({ context, view }) => outdated(missing(context.object, view)),
     effects: { drain },
     status: (state) => ({ phase: state.value === 'present' ? 'Active' : 'Terminating' }),
     checkDelete({ metadata: { name } }) {

@@ -74,7 +74,15 @@ export const OfferAnswer = t.intersection(
 export type OfferAnswer = t.TypeOf<typeof OfferAnswer>;
 
 /** `run`: this pod is bound to you; make it so. Repeated until the pod's status is reported. */
-export const Run = t.type({ pod: t.UnknownRecord, fence: t.number }, 'Run');
+export const Run = t.intersection(
+  [
+    t.type({ pod: t.UnknownRecord, fence: t.number }),
+    t.partial({
+      automount: meta(t.UnknownRecord, "The pod's API token volume. Agents without tokens ignore it."),
+    }),
+  ],
+  'Run',
+);
 export type Run = t.TypeOf<typeof Run>;
 
 /** `stop`: end this pod. The agent answers `gone: true` when it has nothing of it. */

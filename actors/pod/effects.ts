@@ -1,5 +1,6 @@
 // What a Pod actor does in the world: it offers itself to nodes, gives the order to run and the order to
 // stop. Each may be repeated without harm; none decides anything.
+
 import { idOfKey } from '../../messaging/identity.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { matches } from '../../schemas/selector.ts';
@@ -18,6 +19,7 @@ import { answered, explain, type Refusal, rankOf, reasonsOf, wontTake } from './
 import type { Candidate } from './placement/scene.ts';
 import { type Wanted, wantedOf } from './placement/wanted.ts';
 import { planOf } from './preemption.ts';
+import { noteMissingAccount, runOrder } from './run-order.ts';
 
 /** Nodes asked in one attempt; the rest wait for the next. */
 const OFFERS = 5;
@@ -143,7 +145,8 @@ const run: PerformEffect = async ({ node, order, isPinned, attempts }: RunParams
     }
     if (standing.verdict === 'overtaken' || standing.verdict === 'lacks') return undefined;
     if (standing.verdict === 'waits' && attempts < WAITING_ORDERS) return undefined;
-    await scope.askNode(node, 'run', { pod: scope.object, fence: scope.fence }, { withinMs: ORDER_MS });
+    if (attempts === 0) noteMissingAccount(scope);
+    await scope.askNode(node, 'run', runOrder(scope), { withinMs: ORDER_MS });
     return undefined;
   } catch (error) {
     if (hasCode(error, 'REFUSED')) return { type: 'pod.refused', message: error.message, order };

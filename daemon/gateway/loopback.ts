@@ -1,5 +1,6 @@
 // The Kubernetes API of an embedded cluster: a gateway on a free loopback port, with a new certificate authority and
 // a kubeconfig in a private temporary directory.
+
 import { randomBytes } from 'node:crypto';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,6 +10,7 @@ import { clientOf } from '../../messaging/client/index.ts';
 import type { World } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { certificatesFor } from './certificates.ts';
+import { acceptTunnels, publishAuthority, serviceAddresses } from './in-cluster.ts';
 import { kubeconfigText } from './kubeconfig.ts';
 
 export interface LoopbackApi {
@@ -19,19 +21,30 @@ export interface LoopbackApi {
 export async function serveOnLoopback(cluster: string, world: World): Promise<LoopbackApi> {
   const { bus, random, trace } = world;
   // Keys never come from the seed. Certificates and timeouts use real time; only ages use the cluster's clock.
-  const certificates = await certificatesFor(randomBytes(32).toString('hex'), cluster, [], Date.now());
   const clock = { ...systemClock(), now: () => world.clock.now() };
   const client = clientOf({ bus, clock, random, cluster });
   const directory = await mkdtemp(join(tmpdir(), 'troupe-api-'));
   let gateway: Gateway | undefined;
+  let closeTunnels: (() => void) | undefined;
   const close = async (): Promise<void> => {
+    closeTunnels?.();
     await gateway?.close();
     await client.close();
     await rm(directory, { recursive: true, force: true });
   };
   try {
+    const addresses = await serviceAddresses(client);
+    const certificates = await certificatesFor(
+      randomBytes(32).toString('hex'),
+      cluster,
+      addresses,
+      Date.now(),
+    );
     const tls = { ...certificates.server, clientAuthority: certificates.authority };
     gateway = await startGateway({ client, address: '127.0.0.1', port: 0, tls, clock, random, trace });
+    if (await publishAuthority(world, cluster, { certificate: certificates.authority, isTemporary: true })) {
+      closeTunnels = acceptTunnels({ bus, clock }, cluster, { host: '127.0.0.1', port: gateway.port });
+    }
     const kubeconfigPath = join(directory, 'kubeconfig');
     await writeFile(kubeconfigPath, kubeconfigText(cluster, gateway.url, certificates), { mode: 0o600 });
     return { kubeconfigPath, close };

@@ -1,7 +1,7 @@
 // The HTTPS API of a host: opened beside it when it is ready, and kept open. What goes wrong here is told in the log
 // and tried again, and never the host's end.
+
 import { existsSync, readFileSync } from 'node:fs';
-import { isIP } from 'node:net';
 import { backOff } from '../../actors/kernel/limits.ts';
 import type { Gateway, Tls } from '../../gateway/index.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
@@ -11,6 +11,7 @@ import { isLoopback, writePrivate } from '../nats-server/index.ts';
 import { type Place, type Plan, placeOf, readPlan } from '../place.ts';
 import { type ApiCertificates, certificatesFor, secretOf } from './certificates.ts';
 import { announce } from './endpoints.ts';
+import { acceptTunnels, publishAuthority, serviceAddresses } from './in-cluster.ts';
 import { kubeconfigText } from './kubeconfig.ts';
 
 const LOOPBACK = '127.0.0.1';
@@ -83,12 +84,14 @@ async function keepOpen(kept: Kept): Promise<void> {
     const { url, port } = gateway;
     trace.log('info', 'the Kubernetes API is served', { url, kubeconfig: place.kubeconfig });
     const withdraw = isLoopback(address) ? undefined : announce({ client, clock, trace, address, port });
+    const closeTunnels = acceptTunnels(world, cluster, { host: address, port });
     while (!signal.aborted) {
       const made = await certificates();
       gateway.renew(tlsOf(made));
       writePrivate(place.kubeconfig, kubeconfigText(cluster, url, made));
       await clock.sleep(RENEW_MS, signal);
     }
+    closeTunnels();
     // The cluster may be ending, too.
     await Promise.all([gateway.close(), within(clock, WITHDRAW_MS, Promise.resolve(withdraw?.()))]);
   } finally {
@@ -108,11 +111,13 @@ async function open(kept: Kept, client: Client, attempt: number): Promise<Opened
   // Loaded here, since a host is to serve its actors before anything else.
   const { startGateway } = await import('../../gateway/index.ts');
   const address = listen?.address ?? LOOPBACK;
-  const addresses = isLoopback(address) ? [address] : [address, ...(await serviceAddresses(client))];
+  const addresses = [address, ...(await serviceAddresses(client))];
   const certificates = () => certificatesFor(secret, cluster, addresses, clock.now());
   const ours = attempt < PATIENT_ATTEMPTS ? portIn(place) : 0;
   const port = listen ? (listen.port ?? PORT) : ours;
-  const tls = tlsOf(await certificates());
+  const first = await certificates();
+  await publishAuthority(world, cluster, { certificate: first.authority, isTemporary: false });
+  const tls = tlsOf(first);
   const gateway = await startGateway({ client, address, port, tls, clock, random, trace });
   if (!listen) writePrivate(place.apiPort, `${gateway.port}\n`);
   return { gateway, address, certificates };
@@ -144,11 +149,4 @@ function tlsOf({ server, authority }: ApiCertificates): Tls {
 function portIn({ apiPort }: Place): number {
   const port = existsSync(apiPort) ? Number(readFileSync(apiPort, 'utf8')) : 0;
   return Number.isInteger(port) && port > 0 && port <= 65_535 ? port : 0;
-}
-
-/** Where pods find the API: they are told addresses, not names. */
-async function serviceAddresses(client: Client): Promise<string[]> {
-  const { spec } = await client.get('services', 'default/kubernetes');
-  const { clusterIPs = [] } = (spec ?? {}) as { clusterIPs?: string[] };
-  return clusterIPs.filter((ip) => isIP(ip) !== 0);
 }

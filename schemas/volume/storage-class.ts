@@ -10,7 +10,7 @@ import { qualifiedNameErrors } from '../names.ts';
 import { type KubeObject, objectMeta } from '../object.ts';
 import { anyText, choice, flag, text } from '../scalars.ts';
 import { list, map, struct } from '../shape.ts';
-import { isDefaultClass } from './default-class.ts';
+import { isDefaultClass, isFallbackClass } from './default-class.ts';
 
 export interface StorageClass extends KubeObject {
   provisioner: string;
@@ -102,12 +102,13 @@ function checkClassUpdate(before: StorageClass, after: StorageClass, findings: F
   }
 }
 
-/** The class of claims that name none: of several the newest, as in Kubernetes. */
+/** The class of claims that name none: of several the newest, as in Kubernetes, and a fallback class last. */
 export function defaultOf(classes: Iterable<StorageClass>): StorageClass | undefined {
-  const ageOf = ({ metadata }: StorageClass) => `${metadata.creationTimestamp} ${metadata.name}`;
+  const rankOf = (one: StorageClass) =>
+    `${isFallbackClass(one) ? 0 : 1} ${one.metadata.creationTimestamp} ${one.metadata.name}`;
   let newest: StorageClass | undefined;
   for (const one of classes) {
-    if (isDefaultClass(one) && (!newest || ageOf(one) > ageOf(newest))) newest = one;
+    if (isDefaultClass(one) && (!newest || rankOf(one) > rankOf(newest))) newest = one;
   }
   return newest;
 }

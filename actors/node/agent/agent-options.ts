@@ -6,7 +6,7 @@ import type { HealthDoors } from '../drivers/health/port.ts';
 import type { HeldAddresses } from '../drivers/network/held-addresses.ts';
 import type { PodRoutes } from '../drivers/network/routes.ts';
 import type { Prober } from '../drivers/probes/port.ts';
-import type { PacketRules } from '../drivers/proxy/port.ts';
+import type { ApiRelay, PacketRules } from '../drivers/proxy/port.ts';
 import type { Runtime } from '../drivers/runtime/port.ts';
 import type { Storage } from '../drivers/storage/port.ts';
 import type { PodRequests } from '../drivers/subjects/port.ts';
@@ -66,6 +66,10 @@ export interface AgentOptions {
   readonly health?: HealthDoors;
   /** The Service proxy backend. Default: Services are not proxied. */
   readonly packets?: PacketRules;
+  /** Relays pods' connections to the Kubernetes API. Default: pods reach only an exposed API. */
+  readonly apiRelay?: ApiRelay;
+  /** Mounts ServiceAccount tokens. Default: nothing is automounted, and projected tokens are placeholders. */
+  readonly mountsTokens?: boolean;
   /** Tracks connections that a pod has not accepted yet. Default: termination does not wait for them. */
   readonly arrivals?: Arrivals;
   /** Announces load balancer IPs. Default: disabled. */
@@ -83,3 +87,8 @@ export interface AgentOptions {
   /** DNS resolver settings for pods. Default: only the agent's DNS server. */
   readonly resolver?: Partial<Resolver>;
 }
+
+export const REQUIRED_OPTIONS =
+  'world cluster node shards runtime files volumes storage capacity addresses'.split(
+    ' ',
+  ) as (keyof AgentOptions)[];

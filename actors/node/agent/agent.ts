@@ -7,7 +7,7 @@ import type { Pod } from '../../../schemas/pod/kind.ts';
 import { backOff } from '../../kernel/limits.ts';
 import { MemoryCgroups } from '../drivers/runtime/memory-cgroups.ts';
 import { adoptAll, type Remembered, remembered } from './adoption.ts';
-import type { AgentOptions } from './agent-options.ts';
+import { type AgentOptions, REQUIRED_OPTIONS } from './agent-options.ts';
 import { allocatableOf } from './allocatable.ts';
 import { announcer } from './announcing.ts';
 import { openDuties } from './duties.ts';
@@ -41,10 +41,6 @@ export interface AgentPod {
   readonly name: string;
   readonly phase: string;
 }
-
-const REQUIRED_OPTIONS = 'world cluster node shards runtime files volumes storage capacity addresses'.split(
-  ' ',
-) as (keyof AgentOptions)[];
 
 export interface Agent {
   readonly node: string;
@@ -129,6 +125,7 @@ class RunningAgent implements Agent {
       volumes: options.volumes,
       storage: new Attachments({ ...own, machine: options.storage, wire: this.wire }),
       references: this.references,
+      requestToken: options.mountsTokens ? this.wire.requestToken : undefined,
       services: this.services,
       leaveServices: (pod: Pod, sandbox: SandboxFound | undefined, mostMs: number) =>
         this.traffic.leave(pod, sandbox, mostMs),
@@ -268,6 +265,7 @@ class RunningAgent implements Agent {
     this.inbox = {
       node: this.node,
       roster,
+      mountsTokens: this.options.mountsTokens,
       isOpen: () => this.membership.isOpen,
       epoch: () => this.wire.epoch,
       onTaken: () => this.membership.check(),

@@ -1,7 +1,9 @@
 // Reads what arrives in an agent's mailbox. The only file here that runs codecs; what does not fit is BAD_REQUEST.
+
 import type * as t from 'io-ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
+import { type Automount, addAutomount } from '../../account/automount.ts';
 import { Expand, Measure, Provision, Unprovision } from '../../volume/protocol.ts';
 import { RemoveSnapshot, TakeSnapshot } from '../../volume/snapshot/protocol.ts';
 import {
@@ -64,7 +66,7 @@ export const readMeasure = (value: unknown): Measure => read(Measure, value);
 export const readLogs = (value: unknown): LogsRequest => read(LogsRequest, value);
 
 /** The pod was checked where it entered the cluster; here only what the agent builds paths from. */
-export function readRun(value: unknown): { pod: Pod; fence: number } {
+export function readRun(value: unknown, mountsTokens = false): { pod: Pod; fence: number } {
   const run = read(Run, value);
   const pod = run.pod as unknown as Pod;
   checkUid(pod.metadata?.uid);
@@ -77,5 +79,6 @@ export function readRun(value: unknown): { pod: Pod; fence: number } {
   if (containers.length === 0 || !containers.every(({ name }) => /^[a-z0-9-]+$/.test(name))) {
     throw new TroupeError('BAD_REQUEST', 'spec.containers: must list containers whose names are DNS labels');
   }
+  if (mountsTokens && run.automount) addAutomount(pod.spec!, run.automount as unknown as Automount);
   return { pod, fence: run.fence };
 }

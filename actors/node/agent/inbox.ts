@@ -14,6 +14,7 @@ import type { NodeStreams } from './streams/streams.ts';
 export interface InboxOptions {
   readonly node: string;
   readonly roster: Roster;
+  readonly mountsTokens?: boolean;
   /** False until pods can get addresses. */
   readonly isOpen: () => boolean;
   /** Answers some verbs by itself, with streams. */
@@ -57,7 +58,7 @@ async function perform(options: InboxOptions, verb: string, message: Message): P
       return isOpen() ? roster.offer(offer) : ({ granted: false, reason: NOT_READY } satisfies OfferAnswer);
     }
     case 'run': {
-      const { pod, fence } = readRun(body);
+      const { pod, fence } = readRun(body, options.mountsTokens);
       if (!isOpen()) throw new TroupeError('UNAVAILABLE', `node "${node}" is not ready to run pods`);
       return roster.run(pod, fence);
     }

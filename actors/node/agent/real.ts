@@ -1,8 +1,10 @@
 // Puts a real node together: containerd of its own or somebody else's, CNI, masquerading, the agent. A
 // containerd that dies is started again beside its living containers. It ends nothing that runs unless it is
 // told to drain, so that the next agent adopts it all; what takes a node off the machine is real-removal.ts.
+
 import { sharedEnding } from '../../../messaging/ending.ts';
 import type { Clock, World } from '../../../messaging/ports.ts';
+import { subjectsOf } from '../../../messaging/subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { backOff } from '../../kernel/limits.ts';
 import { realDisk } from '../drivers/disk/real.ts';
@@ -10,6 +12,7 @@ import { DNS_LIMITS } from '../drivers/dns/limits.ts';
 import { RealNameSockets } from '../drivers/dns/real-sockets.ts';
 import { openFiles } from '../drivers/files/real.ts';
 import { realHealthDoors } from '../drivers/health/real.ts';
+import { RealApiRelay } from '../drivers/network/api-relay.ts';
 import { cniConfDir } from '../drivers/network/cni.ts';
 import { NOT_REFUSED, refuseWhereLeft } from '../drivers/network/left-addresses.ts';
 import { NodeRules } from '../drivers/network/node-rules.ts';
@@ -128,6 +131,7 @@ async function startUntil(ending: AbortController, options: RealNodeOptions): Pr
     note,
     limits,
     disk: realDisk,
+    mountsTokens: true,
     imageThresholds: options.imageThresholds,
     resolver: { machine: machineDns },
     cgroupRoot,
@@ -202,7 +206,7 @@ function networkOf(
 async function leading(
   network: RealPodNetwork,
   { address }: MachineFacts,
-  { world, directory, bridge, cluster, proxy, podNetwork }: RealNodeOptions,
+  { world, directory, bridge, cluster, node, proxy, podNetwork }: RealNodeOptions,
   signal: AbortSignal,
 ) {
   const { rules, leader, isAsAsked } = await packetRules({ bridge, directory, podNetwork, ...proxy });
@@ -217,6 +221,7 @@ async function leading(
     arrivals: realArrivals(),
     addressesHeld: new RealHeldAddresses({ bridge, cluster, address }),
     names: new RealNameSockets(clock, DNS_LIMITS),
+    apiRelay: new RealApiRelay(world, subjectsOf(cluster).fromNode(node).tunnel),
     health: realHealthDoors,
   };
   return { parts, leader };

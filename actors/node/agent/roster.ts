@@ -119,6 +119,7 @@ export class Roster {
     if (!kept.ended) this.promises.adopt(uid, requestsOf(kept.pod), besideOf(kept.pod));
     const isRemnant = !found && (kept.graceSeconds !== undefined || kept.ended !== undefined);
     const { worker, reporter } = this.add(kept, isRemnant);
+    worker.volumes.isAdopted = true;
     if (found) worker.adopt(found);
     else if (isRemnant) worker.stop(0);
     else worker.run();

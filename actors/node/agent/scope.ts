@@ -1,6 +1,9 @@
 // What every pod of a node shares: the ports, the node's name and addresses, the compiled machines, the limits.
+
+import type { ActorId } from '../../../messaging/identity.ts';
 import type { Clock, Trace } from '../../../messaging/ports.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
+import type { TokenRequest, TokenRequestSpec } from '../../../schemas/service-account.ts';
 import { Stepper } from '../../kernel/activation/step.ts';
 import type { Involved } from '../../kernel/events/similar-notes.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
@@ -45,6 +48,8 @@ export interface NodeScope {
   readonly storage: Attachments;
   /** ConfigMaps and Secrets of the cluster. */
   readonly references: References;
+  /** Absent on a node that mounts no ServiceAccount tokens. */
+  readonly requestToken?: (account: ActorId, spec: TokenRequestSpec) => Promise<TokenRequest>;
   /** Services of the cluster, with their endpoints. */
   readonly services: ServiceView;
   /**

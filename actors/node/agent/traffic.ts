@@ -23,7 +23,15 @@ export interface TrafficOptions {
   readonly wire: Wire;
   readonly given: Pick<
     AgentOptions,
-    'world' | 'routes' | 'packets' | 'arrivals' | 'addressesHeld' | 'names' | 'requests' | 'health'
+    | 'world'
+    | 'routes'
+    | 'packets'
+    | 'arrivals'
+    | 'addressesHeld'
+    | 'names'
+    | 'requests'
+    | 'health'
+    | 'apiRelay'
   >;
   /** Of a pod that this agent has. */
   readonly addressOf: (uid: string) => string | undefined;
@@ -34,6 +42,7 @@ export interface TrafficOptions {
 export class Traffic {
   private readonly scope: NodeScope;
   private readonly arrivals: Arrivals | undefined;
+  private readonly apiRelay: AgentOptions['apiRelay'];
   private readonly peers: Peers | undefined;
   private readonly proxy: ServiceProxy | undefined;
   private readonly zone: OwnZone;
@@ -47,6 +56,7 @@ export class Traffic {
     const { world, routes, packets, addressesHeld, names, requests, health } = given;
     this.scope = scope;
     this.arrivals = given.arrivals;
+    this.apiRelay = given.apiRelay;
     const { node, hostIP: address, services, files, limits, trace, note } = scope;
     const { bus, clock, random } = world;
     const shared = { node, address, wire, bus, clock, random, trace, note, limits };
@@ -99,7 +109,12 @@ export class Traffic {
   /** The network for pods of this range is there; pods are not yet. */
   async open(podCIDR: string): Promise<void> {
     await this.zone.recall();
-    this.proxy?.open(podCIDR);
+    const relay = await this.apiRelay?.open(podCIDR).catch((error: unknown) => {
+      this.scope.trace.log('warn', 'cannot relay the Kubernetes API to pods', { error: String(error) });
+      return undefined;
+    });
+    if (this.scope.signal.aborted) this.apiRelay?.close();
+    this.proxy?.open(podCIDR, relay);
     await this.names?.open(gatewayAddress(podCIDR));
   }
 
@@ -134,6 +149,7 @@ export class Traffic {
     this.subjects?.stop();
     this.peers?.stop();
     this.proxy?.stop();
+    this.apiRelay?.close();
     this.announcer?.stop();
     await Promise.all([this.names?.stop(), this.health?.stop()]);
   }

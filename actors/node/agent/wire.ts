@@ -1,5 +1,6 @@
 // How an agent speaks to actors and to the API: request, reply, error as a typed error, all of it below the node's own
 // prefix, which proves who speaks. What fails is not tried again here.
+
 import { CLIENT_LIMITS } from '../../../messaging/client/limits.ts';
 import { question } from '../../../messaging/client/question.ts';
 import { answerOf, encode, HEADER } from '../../../messaging/envelope.ts';
@@ -7,6 +8,7 @@ import { type ActorId, shardOf } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import { type Subjects, subjectsOf } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { TokenRequest, TokenRequestSpec } from '../../../schemas/service-account.ts';
 import type { AgentLimits } from './limits.ts';
 
 export class Wire {
@@ -36,11 +38,14 @@ export class Wire {
   /** Asks the public API: one host and then another, since the first may stand still. */
   ask(verb: string, id: ActorId, body?: object, options?: object): Promise<unknown> {
     const more: Record<string, string> = options ? { [HEADER.options]: JSON.stringify(options) } : {};
-    const isRead = verb === 'get' || verb === 'list';
+    const isRead = verb === 'get' || verb === 'list' || verb === 'token';
     const { readAgainMs, writeAgainMs } = CLIENT_LIMITS;
     const subject = this.subjects.fromNode(this.node).api(verb, id);
     return this.request(subject, body, more, isRead ? readAgainMs : writeAgainMs);
   }
+
+  readonly requestToken = (account: ActorId, spec: TokenRequestSpec): Promise<TokenRequest> =>
+    this.ask('token', account, { spec }) as Promise<TokenRequest>;
 
   /** News of a pod, for hosts to pass on. */
   announce(id: ActorId, fact: string, body: object): void {

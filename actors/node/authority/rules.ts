@@ -2,6 +2,7 @@
 // those refer to, and all Services with their endpoints; report those pods, tell Events of its own. Kubernetes' Node
 // authorizer and NodeRestriction, over the bus. A node that somebody has taken over can so do no more harm than to
 // its own pods.
+
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -14,6 +15,7 @@ import { driverSecrets } from '../../volume/driver-secrets.ts';
 import { VolumeAttach } from '../../volume/protocol.ts';
 import { BoundPods } from './bound-pods.ts';
 import { checkOwnNode } from './own-node.ts';
+import { checkToken } from './tokens.ts';
 import { cannot, forbidden, unrelated } from './words.ts';
 
 /** What an agent tells actors, by their plural; everything else is theirs and their hosts' to say. */
@@ -49,8 +51,7 @@ export function nodeRules({ view, bucket }: { view: View; bucket: Bucket }): Nod
     async mayAsk(node, asked) {
       // What says of itself no epoch may ask, but not tell: a machine that has just come, or a part of it.
       if (asked.epoch !== undefined) checkHolds(view, node, asked.epoch);
-      const { plural, verb } = asked;
-      switch (plural) {
+      switch (asked.plural) {
         case 'nodes':
           return checkNode(node, asked, async () => {
             await view.reach(await bucket.lastRevision());
@@ -71,15 +72,16 @@ export function nodeRules({ view, bucket }: { view: View; bucket: Bucket }): Nod
           return checkReferred(node, asked, () =>
             holds(() => bound.isReferred(node, claimKeyOf(view, asked))),
           );
+        case 'serviceaccounts':
+          return checkToken(node, asked, view, holds);
         case 'services':
         case 'endpointslices':
           // They hold no values, and every node leads packets by all of them.
-          if (!READS.has(verb)) throw cannot(node, verb, asked);
-          return;
+          return checkRead(node, asked);
         case 'events':
           return checkEvent(node, asked);
         default:
-          throw cannot(node, verb, asked);
+          throw cannot(node, asked.verb, asked);
       }
     },
     mayTell(node, id, event, epoch) {
@@ -99,6 +101,10 @@ export function nodeRules({ view, bucket }: { view: View; bucket: Bucket }): Nod
       if (!(await holds(() => bound.isBound(node, keyOf(id))))) throw forbidden(id, unrelated(node));
     },
   };
+}
+
+function checkRead(node: string, asked: Asked): void {
+  if (!READS.has(asked.verb)) throw cannot(node, asked.verb, asked);
 }
 
 /** The claim that has a volume. */

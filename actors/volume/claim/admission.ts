@@ -1,9 +1,11 @@
 // What other objects say about a claim: the class of one that names none, and whether one may ask for more. Reads
 // classes; never changes one.
+
 import { keyOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { compareQuantities } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
+import { isFallbackClass } from '../../../schemas/volume/default-class.ts';
 import { defaultOf, type StorageClass } from '../../../schemas/volume/storage-class.ts';
 import type { Admit, Claim } from '../../kernel/registry/admission.ts';
 import { readKept } from '../../kernel/store/kept.ts';
@@ -13,7 +15,7 @@ export const admitClass: Admit = async (body, others) => {
   const { spec } = (body ?? {}) as { spec?: { storageClassName?: unknown } };
   if (spec?.storageClassName !== undefined) return {};
   const usual = defaultOf(others.all('storageclasses') as Iterable<StorageClass>);
-  return usual ? { storageClassName: usual.metadata.name } : {};
+  return usual && !isFallbackClass(usual) ? { storageClassName: usual.metadata.name } : {};
 };
 
 /** Kubernetes' PersistentVolumeClaimResize. */

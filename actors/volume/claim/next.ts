@@ -5,6 +5,7 @@
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
+import { isFallbackClass } from '../../../schemas/volume/default-class.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
 import type { StorageClass } from '../../../schemas/volume/storage-class.ts';
 import { mismatch } from '../fit.ts';
@@ -54,7 +55,13 @@ function forPending(claim: KnownClaim, table: StorageTable, offers: Offers): Tol
   if (held) return match(held);
   if (spec.storageClassName === undefined) {
     const usual = table.defaultClass();
-    if (usual) return { type: 'claim.classed', name: usual.metadata.name } as Told;
+    const classed = { type: 'claim.classed', name: usual?.metadata.name } as Told;
+    if (usual && !isFallbackClass(usual)) return classed;
+    if (usual && needsFallback(spec, table)) {
+      return table.usersOf(claim.key).length > 0
+        ? classed
+        : wait('Normal', 'WaitForFirstConsumer', FIRST_CONSUMER);
+    }
   }
   const storageClass = table.storageClass(spec.storageClassName);
   const isDelayed = isLate(claim, table);
@@ -77,6 +84,11 @@ function forPending(claim: KnownClaim, table: StorageTable, offers: Offers): Tol
     return wait('Warning', 'ProvisioningFailed', message);
   }
   return provisioned(claim, storageClass, table, isDelayed ? node : undefined);
+}
+
+/** A claim that a local directory cannot satisfy keeps waiting for a classless volume. */
+function needsFallback(spec: ClaimSpec, table: StorageTable): boolean {
+  return !spec.selector && spec.volumeMode !== 'Block' && !smallest(spec, table, () => false);
 }
 
 const FIRST_CONSUMER = 'waiting for first consumer to be created before binding';

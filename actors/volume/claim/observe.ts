@@ -6,9 +6,11 @@ import { nodeKind } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { claimKind, type VolumeClaim } from '../../../schemas/volume/claim.ts';
+import { isFallbackClass } from '../../../schemas/volume/default-class.ts';
 import { type PersistentVolume, volumeKind } from '../../../schemas/volume/persistent-volume.ts';
 import { snapshotKind, type VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
 import { storageClassKind } from '../../../schemas/volume/storage-class.ts';
+import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { readModel } from '../../kernel/dispatch/read-model.ts';
 import type { Notify, SourceHost } from '../../kernel/dispatch/watch.ts';
 import type { View } from '../../kernel/store/view.ts';
@@ -85,8 +87,21 @@ function claimsFor({ metadata, spec }: PersistentVolume, table: StorageTable) {
   );
 }
 
+/** A manifest may list a volume after its claim and pod, so a new claim waits this long for the fallback class. */
+const FALLBACK_DELAY_MS = 3_000;
+
+const { observe } = reconcileBy((key, _table, view) => matching.of(view).offerOrNext(key));
+
 export const claimReconciliation = {
-  ...reconcileBy((key, _table, view) => matching.of(view).offerOrNext(key)),
+  observe(scope: ObserveScope): AnyEventObject | undefined {
+    const event = observe!(scope);
+    const assigned = event?.type === 'claim.classed' && storageTableOf(scope.view).storageClass(event.name);
+    if (!assigned || !isFallbackClass(assigned)) return event;
+    const ageMs = scope.nowMs - Date.parse(scope.context.object.metadata.creationTimestamp);
+    if (Math.abs(ageMs) >= FALLBACK_DELAY_MS) return event;
+    scope.requeueIn(FALLBACK_DELAY_MS - ageMs);
+    return undefined;
+  },
   needsReconcile: ({ key }: ViewEntry, view: View) => matching.of(view).next(key) !== undefined,
   watches: [
     matching,

@@ -21,12 +21,13 @@ export interface Compiled {
 
 const NOTHING: Compiled = { routes: [], problems: [] };
 
-/** `zone`: that of the node, if it is known. */
+/** `zone`: that of the node, if it is known. `fallback`: the target of a port without endpoints. */
 export function routesOf(
   service: Service,
   slices: readonly EndpointSlice[],
   node: string,
   zone?: string,
+  fallback?: Target,
 ): Compiled {
   const { metadata, spec } = service;
   const { namespace = 'default', name, labels = {} } = metadata;
@@ -50,7 +51,7 @@ export function routesOf(
         port: port.port,
         ...ways,
         ...(hasNodePorts(spec) && isPort(port.nodePort) && { nodePort: port.nodePort }),
-        targets: usable(all, (ready) => near(ready, node, zone)),
+        targets: fallback && all.length === 0 ? [fallback] : usable(all, (ready) => near(ready, node, zone)),
         local: ways.isInsideLocal || ways.isOutsideLocal ? usable(all.filter(isLocal)) : [],
       },
     ];

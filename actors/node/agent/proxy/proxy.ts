@@ -3,7 +3,7 @@
 // is said; rules that somebody else has taken away are put back. Until it is known which Services there are, what an
 // earlier agent left stays. Where packets go is decided in compile.ts.
 
-import type { PacketRules } from '../../drivers/proxy/port.ts';
+import type { PacketRules, Target } from '../../drivers/proxy/port.ts';
 import { Delivery } from '../delivery.ts';
 import { type NodeScope, nodeReference } from '../scope.ts';
 import { routesOf } from './compile.ts';
@@ -13,6 +13,7 @@ type Surroundings = Pick<NodeScope, 'node' | 'services' | 'clock' | 'trace' | 'n
 
 /** Of the time, looks take at most one part in so many: many thousand rules are not read in a moment. */
 const LOOKS_SHARE = 50;
+const API_SERVICE = 'default/kubernetes';
 
 export interface ServiceProxyOptions {
   readonly scope: Surroundings;
@@ -31,6 +32,7 @@ export class ServiceProxy {
   private waiting: (() => void)[] = [];
   /** The range of this node's pods; undefined before there is one. */
   private own: string | undefined;
+  private apiRelay: Target | undefined;
   private zone: string | undefined;
   private stopListening: (() => void) | undefined;
   private isToWrite = true;
@@ -47,10 +49,12 @@ export class ServiceProxy {
   }
 
   /** From now on packets are led; `podCIDR` is the range of this node's pods. */
-  open(podCIDR: string): void {
+  open(podCIDR: string, apiRelay?: Target): void {
     const isFirst = this.own === undefined;
     if (this.own === podCIDR) return;
     this.own = podCIDR;
+    this.apiRelay = apiRelay;
+    if (apiRelay) this.changed.add(API_SERVICE);
     this.isToWrite = true;
     if (isFirst) void this.begin();
     else if (this.stopListening) this.delivery.changed(0);
@@ -121,7 +125,13 @@ export class ServiceProxy {
     for (const key of this.changed) {
       const service = services.service(key);
       const compiled = service
-        ? routesOf(service, services.slices(key), node, this.zone)
+        ? routesOf(
+            service,
+            services.slices(key),
+            node,
+            this.zone,
+            key === API_SERVICE ? this.apiRelay : undefined,
+          )
         : { routes: [], problems: [] };
       const before = this.table.problems(key);
       if (this.table.set(key, compiled)) this.isToWrite = true;

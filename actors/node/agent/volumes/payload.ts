@@ -13,6 +13,8 @@ const DEFAULT_MODE = 0o644;
 export interface PayloadView {
   readonly pod: Pod;
   readonly place: PodPlace;
+  /** The volume's ServiceAccount tokens by path. */
+  readonly tokens?: ReadonlyMap<string, string>;
   /** The object as the cluster holds it, undefined when there is none. */
   object(plural: ReferencedPlural, name: string): KubeObject | undefined;
 }
@@ -30,7 +32,7 @@ export function payloadOf(volume: Volume, view: PayloadView): Payload {
 }
 
 function filesOf(projection: VolumeProjection, defaultMode: number, view: PayloadView): Payload {
-  const { configMap, secret, downwardAPI } = projection;
+  const { configMap, secret, downwardAPI, serviceAccountToken } = projection;
   if (configMap) {
     const object = view.object('configmaps', configMap.name ?? '');
     return keyed(configMap, { object, kind: 'configmap', keys: 'configmap', key: 'config key' }, defaultMode);
@@ -40,6 +42,8 @@ function filesOf(projection: VolumeProjection, defaultMode: number, view: Payloa
     return keyed(secret, { object, kind: 'secret', keys: '', key: 'secret key' }, defaultMode);
   }
   const files = new Map<string, VolumeFile>();
+  const token = serviceAccountToken && view.tokens?.get(serviceAccountToken.path);
+  if (token) files.set(serviceAccountToken!.path, { content: bytes(token), mode: defaultMode });
   for (const item of downwardAPI?.items ?? []) {
     const content = bytes(downwardText(item, view));
     files.set(item.path, { content, mode: item.mode ?? defaultMode });

@@ -6,6 +6,7 @@ import { hasCode } from '../../../../schemas/errors.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
+import { isAutomounted } from '../../../account/automount.ts';
 import { backOff } from '../../../kernel/limits.ts';
 import type { Mount } from '../../drivers/runtime/port.ts';
 import { VolumeProblem } from '../../drivers/volumes/port.ts';
@@ -30,6 +31,7 @@ import {
   unprovided,
 } from './sources.ts';
 import { mountMessage } from './termination.ts';
+import { PodTokens, withSimulatedRootCa } from './tokens.ts';
 
 const DIRECTORY_MODE = 0o777;
 const HOSTS = '/etc/hosts';
@@ -59,8 +61,11 @@ export interface MountPlace {
 }
 
 export class PodVolumes {
+  /** A pod from before the agent's start restarts while no host answers, and gets a new token later. */
+  isAdopted = false;
   private readonly options: PodVolumesOptions;
   private readonly objects: FollowedObjects;
+  private readonly tokens: PodTokens;
   private isPrepared = false;
   private preparing: Promise<void> | undefined;
   private isWatching = false;
@@ -71,6 +76,7 @@ export class PodVolumes {
   constructor(options: PodVolumesOptions) {
     this.options = options;
     this.objects = new FollowedObjects(options.node.references, () => this.heard());
+    this.tokens = new PodTokens(options, () => this.heard());
   }
 
   /**
@@ -171,6 +177,7 @@ export class PodVolumes {
   private end(): void {
     this.isOver = true;
     this.objects.stop();
+    this.tokens.stop();
   }
 
   private get pod(): Pod {
@@ -185,6 +192,10 @@ export class PodVolumes {
     try {
       await this.make(volume);
     } catch (error) {
+      if (this.isAdopted && isAutomounted(volume) && hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) {
+        this.hasNews = true;
+        return;
+      }
       const why = error instanceof Error ? error.message : String(error);
       const isRefused = error instanceof AttachRefused;
       const what = isRefused ? 'AttachVolume.Attach' : 'MountVolume.SetUp';
@@ -241,8 +252,12 @@ export class PodVolumes {
 
   private async publish(volume: Volume): Promise<void> {
     const { node } = this.options;
-    const object = await this.objects.read(referencesOf(this.pod, volume));
-    const payload = payloadOf(volume, { pod: this.pod, place: placeOf(node, this.pod, []), object });
+    const [stored, tokens] = await Promise.all([
+      this.objects.read(referencesOf(this.pod, volume)),
+      this.tokens.read(volume),
+    ]);
+    const object = node.requestToken ? stored : withSimulatedRootCa(stored);
+    const payload = payloadOf(volume, { pod: this.pod, place: placeOf(node, this.pod, []), object, tokens });
     if (this.isOver) return;
     await node.volumes.publish(
       folderOf(this.uid, volume),

@@ -23,7 +23,7 @@ const PROVIDED = [
   'nfs',
   'csi',
 ] as const;
-const PROJECTED = ['configMap', 'secret', 'downwardAPI'] as const;
+const PROJECTED = ['configMap', 'secret', 'downwardAPI', 'serviceAccountToken'] as const;
 
 /** Folders below the volumes' directory that hold one pod's. */
 export const podFolder = (uid: string) => `${FOLDER}/${uid}`;
@@ -66,10 +66,11 @@ export function isAttached({ persistentVolumeClaim, ephemeral, nfs, csi }: Volum
   return (persistentVolumeClaim ?? ephemeral ?? nfs ?? csi) !== undefined;
 }
 
-/** Whatever holds a Secret's value lies in memory. */
+/** Whatever holds a Secret's value or a token lies in memory. */
 export function folderOf(uid: string, volume: Volume): string {
   if (isAttached(volume)) return claimPath(uid, volume);
-  const isSecret = volume.secret ?? volume.projected?.sources?.some(({ secret }) => secret !== undefined);
+  const isSecret =
+    volume.secret ?? volume.projected?.sources?.some((one) => one.secret ?? one.serviceAccountToken);
   return isSecret ? `${memoryFolder(uid)}/${volume.name}` : `${podFolder(uid)}/volumes/${volume.name}`;
 }
 

@@ -53,3 +53,10 @@ export interface PacketRules {
   /** Whether all is as it was kept last; if not, the next `keep` puts it right. */
   isIntact(): Promise<boolean>;
 }
+
+/** The node's own backend for the `kubernetes` Service, used while no gateway is exposed. */
+export interface ApiRelay {
+  /** Serves the pods of this range, and resolves to where it listens. */
+  open(podCIDR: string): Promise<Target>;
+  close(): void;
+}

@@ -217,8 +217,8 @@ test('volumes of an ended pod go at once; its last words stay', async () => {
 test.each([
   [{ image: { reference: 'i' } }, 'spec.volumes{v}.image: not supported'],
   [
-    { projected: { sources: [{ serviceAccountToken: { path: 't' } }] } },
-    'spec.volumes{v}.projected.sources[0].serviceAccountToken: not supported',
+    { projected: { sources: [{ clusterTrustBundle: { path: 't' } }] } },
+    'spec.volumes{v}.projected.sources[0].clusterTrustBundle: not supported',
   ],
   [{ emptyDir: { medium: 'HugePages' } }, 'spec.volumes{v}.emptyDir.medium: HugePages: not supported'],
 ])('%j is refused', async (source, message) => {

@@ -1,0 +1,23 @@
+// The `run` message that a pod sends to its node.
+import { keyOf } from '../../messaging/identity.ts';
+import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
+import { DEFAULT_ACCOUNT } from '../../schemas/service-account.ts';
+import { accountOf, splitAutomount } from '../account/automount.ts';
+import type { EffectScope } from '../kernel/registry/definition.ts';
+
+/** The token volume is a separate field: simulated nodes skip it, and agents of 0.1.0 would refuse the pod. */
+export function runOrder({ object, fence }: EffectScope): object {
+  const split = splitAutomount(object.spec as PodSpec);
+  if (!split) return { pod: object, fence };
+  return { pod: Object.assign({}, object, { spec: split.spec }), fence, automount: split.automount };
+}
+
+/** Nobody sees the API's warning when a controller creates the pod. */
+export function noteMissingAccount(scope: EffectScope): void {
+  const name = accountOf(scope.object.spec as PodSpec);
+  const { namespace } = scope.self;
+  if (name === DEFAULT_ACCOUNT || scope.view.get(keyOf({ plural: 'serviceaccounts', namespace, name })))
+    return;
+  const message = `serviceaccount "${name}" not found: the pod has no API token until it exists`;
+  scope.note({ type: 'Warning', reason: 'ServiceAccountNotFound', message });
+}

@@ -1,0 +1,69 @@
+// What a gateway does for pods: publishes its certificate authority, and accepts the connections that nodes relay.
+import { X509Certificate } from 'node:crypto';
+import { connect, isIP } from 'node:net';
+import { ROOT_CA_RECORD } from '../../actors/account/root-ca.ts';
+import { changeKept, keptRecord, readKept } from '../../actors/kernel/store/kept.ts';
+import type { Client } from '../../messaging/client/index.ts';
+import { sharedEnding } from '../../messaging/ending.ts';
+import type { Message, World } from '../../messaging/ports.ts';
+import { acceptStream } from '../../messaging/stream/index.ts';
+import { splice, TUNNEL } from '../../messaging/stream/tunnel.ts';
+import { bucketsOf, subjectsOf } from '../../messaging/subjects.ts';
+
+/** Each start derives a new certificate for the same key. The published one is replaced when it is a year older. */
+const REPUBLISH_MS = 365 * 86_400_000;
+
+type Authority = {
+  readonly certificate: string;
+  /** An embedded cluster's, which lasts as long as its process. */
+  readonly isTemporary: boolean;
+};
+
+/** Resolves to whether pods trust this authority. A temporary one never replaces a permanent one. */
+export async function publishAuthority({ store }: World, cluster: string, spec: Authority): Promise<boolean> {
+  const bucket = await store.bucket(bucketsOf(cluster).objects);
+  const stored = (await readKept(bucket, ROOT_CA_RECORD))?.record.object.spec as Authority | undefined;
+  if (stored && spec.isTemporary && !stored.isTemporary) return false;
+  if (stored && isEquivalent(new X509Certificate(stored.certificate), new X509Certificate(spec.certificate)))
+    return true;
+  const object = {
+    apiVersion: 'troupe.dev/v1',
+    kind: 'Authority',
+    metadata: { name: ROOT_CA_RECORD.name },
+    spec,
+  };
+  await changeKept(bucket, ROOT_CA_RECORD, () => keptRecord(object));
+  return true;
+}
+
+function isEquivalent(stored: X509Certificate, fresh: X509Certificate): boolean {
+  const ageMs = Date.parse(fresh.validFrom) - Date.parse(stored.validFrom);
+  return stored.publicKey.equals(fresh.publicKey) && ageMs >= 0 && ageMs < REPUBLISH_MS;
+}
+
+/** The addresses of the `kubernetes` Service, which the server certificate must cover. */
+export async function serviceAddresses(client: Client): Promise<string[]> {
+  const { spec } = await client.get('services', 'default/kubernetes');
+  const { clusterIPs = [] } = (spec ?? {}) as { clusterIPs?: string[] };
+  return clusterIPs.filter((ip) => isIP(ip) !== 0);
+}
+
+/** Connects each tunnel to the gateway's listener, whose limits apply. Returns a function that closes them all. */
+export function acceptTunnels(
+  { bus, clock }: Pick<World, 'bus' | 'clock'>,
+  cluster: string,
+  listener: { readonly host: string; readonly port: number },
+): () => void {
+  const ending = sharedEnding();
+  const accept = (message: Message): void => {
+    const stream = acceptStream(message, { ...TUNNEL, bus, clock, peer: 'the node', signal: ending.signal });
+    if (!stream) return;
+    stream.accept();
+    void splice(stream, connect({ ...listener, noDelay: true }));
+  };
+  const subscription = bus.subscribe(subjectsOf(cluster).fromNodes.tunnel, accept, { queue: 'q' });
+  return () => {
+    subscription.unsubscribe();
+    ending.abort();
+  };
+}

@@ -1,0 +1,141 @@
+// Real clients after a plain `troupe up`: Helm with its own starter chart, and kubectl and Traefik inside pods.
+import { execFile } from 'node:child_process';
+import { realpathSync } from 'node:fs';
+import { mkdtemp, rm } from 'node:fs/promises';
+import { promisify } from 'node:util';
+import { placeOf } from '../../daemon/place.ts';
+import { pushImage } from '../../lab/registry/image.ts';
+import { buildNginx } from '../../lab/registry/images.ts';
+import { condaProgram } from '../support/conda-programs.ts';
+import { kubectl } from '../support/kubectl.ts';
+import { kubectlFor } from '../support/kubectl-run.ts';
+import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
+
+const HELM = condaProgram('helm');
+const TRAEFIK = realpathSync(condaProgram('traefik'));
+jest.setTimeout(120_000);
+
+let cluster: RealCluster;
+let home: string;
+const { run, output } = kubectlFor(() => cluster);
+
+beforeAll(async () => {
+  home = await mkdtemp('/tmp/troupe-charts-');
+  cluster = await startRealCluster({ runtime: 'containerd' });
+  // The tag that `helm create` writes.
+  await pushImage(cluster.mirror!, 'library/nginx', '1.16.0', await buildNginx(home));
+});
+
+afterAll(async () => {
+  await rm(home, { recursive: true, force: true });
+  expect(await cluster?.remove()).toEqual([]);
+});
+
+async function helm(line: string): Promise<string> {
+  const env = { HOME: home, KUBECONFIG: placeOf(cluster.directory).kubeconfig };
+  return (await promisify(execFile)(HELM, line.split(' '), { env, cwd: home })).stdout;
+}
+
+/** Starts a busybox pod under an account of the same name, with a static program of this machine at `/program`. */
+async function startPod(name: string, program: string, command: string[]): Promise<string> {
+  await output(`create serviceaccount ${name}`);
+  const spec = {
+    serviceAccountName: name,
+    terminationGracePeriodSeconds: 1,
+    securityContext: { runAsUser: 65_534 },
+    containers: [
+      { name, image: 'busybox', command, volumeMounts: [{ name: 'program', mountPath: '/program' }] },
+    ],
+    volumes: [{ name: 'program', hostPath: { path: program, type: 'File' } }],
+  };
+  await cluster.client.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec });
+  const pod = await cluster.client
+    .pod(name)
+    .until(({ status }) => status?.phase === 'Running', { withinMs: 60_000 });
+  return pod.status!.podIP!;
+}
+
+test('the chart of `helm create` installs, upgrades, rolls back and uninstalls', async () => {
+  const ready = () =>
+    output('get deployment web -o jsonpath={.status.readyReplicas}/{.spec.template.metadata.labels.v}');
+  await helm('create web');
+  expect(await helm('install web ./web --wait')).toContain('STATUS: deployed');
+  expect(await ready()).toBe('1/');
+  await helm('upgrade web ./web --wait --set replicaCount=2,podLabels.v=two,ingress.enabled=true');
+  expect(await ready()).toBe('2/two');
+  expect(await output('get ingress -o name')).toBe('ingress.networking.k8s.io/web\n');
+  await helm('rollback web 1 --wait');
+  expect(await ready()).toBe('1/');
+  expect(await helm('test web')).toMatch(/Phase:\s+Succeeded/);
+  await helm('uninstall web --wait');
+  const left = await output('get deployments,services,serviceaccounts,ingresses,secrets -o name');
+  expect(left).toBe('service/kubernetes\nserviceaccount/default\n');
+});
+
+test("kubectl in a pod has its account's permissions and no others", async () => {
+  await startPod('reader', realpathSync(kubectl), ['sleep', '3600']);
+  const inPod = (line: string) => run(`exec reader -- /program ${line}`);
+  expect((await inPod('get configmaps')).stderr).toContain(
+    'User "system:serviceaccount:default:reader" cannot list',
+  );
+  await output('create rolebinding reader --clusterrole view --serviceaccount default:reader');
+  // Several windows of the tunnel.
+  const value = 'x'.repeat(900_000);
+  await cluster.client.create({
+    apiVersion: 'v1',
+    kind: 'ConfigMap',
+    metadata: { name: 'large' },
+    data: { value },
+  });
+  expect((await inPod('get configmap large -o jsonpath={.data.value}')).stdout.length).toBe(value.length);
+});
+
+test('`kubectl create token` issues a token that the API accepts', async () => {
+  const token = (await output('create token default --duration 10m')).trim();
+  const review = JSON.stringify({
+    apiVersion: 'authentication.k8s.io/v1',
+    kind: 'TokenReview',
+    spec: { token },
+  });
+  const user = await output('create -f - -o jsonpath={.status.user.username}', review);
+  expect(user).toBe('system:serviceaccount:default:default');
+});
+
+test('Traefik, under its own account and role, routes a request by an Ingress', async () => {
+  const resources = 'services,secrets,nodes,namespaces,configmaps,endpointslices,ingresses,ingressclasses';
+  await output(`create clusterrole traefik --verb get,list,watch --resource ${resources}`);
+  await output('create clusterrolebinding traefik --clusterrole traefik --serviceaccount default:traefik');
+  const flags = [
+    '--providers.kubernetesingress',
+    '--entrypoints.web.address=:8000',
+    '--global.checknewversion=false',
+  ];
+  const address = await startPod('traefik', TRAEFIK, ['/program', ...flags]);
+  const answers = (status: number) =>
+    until(`Traefik answers ${status}`, async () => {
+      const response = await fetch(`http://${address}:8000/index.html`).catch(() => undefined);
+      const text = await response?.text();
+      return response?.status === status ? text : undefined;
+    });
+  await answers(404);
+  await output('run backend --image nginx:1.16.0 --port 80 --expose');
+  await output('create ingress backend --rule /index.html=backend:80');
+  expect(await answers(200)).toContain('Welcome to nginx');
+  await output('delete ingress backend');
+  expect(await answers(404)).toBe('404 page not found\n');
+});
+
+test('a classless claim gets a volume of the built-in StorageClass', async () => {
+  const claim = { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Mi' } } };
+  const volumeMounts = [{ name: 'data', mountPath: '/data' }];
+  const spec = {
+    restartPolicy: 'Never',
+    containers: [{ name: 'main', image: 'busybox', command: ['touch', '/data/file'], volumeMounts }],
+    volumes: [{ name: 'data', ephemeral: { volumeClaimTemplate: { spec: claim } } }],
+  };
+  await cluster.client.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name: 'writer' }, spec });
+  await cluster.client
+    .pod('writer')
+    .until(({ status }) => status?.phase === 'Succeeded', { withinMs: 60_000 });
+  expect(await output('get pvc writer-data -o jsonpath={.spec.storageClassName}')).toBe('troupe-local-path');
+});
