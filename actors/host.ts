@@ -7,7 +7,6 @@ import { apiServiceKind } from '../schemas/extension/api-service.ts';
 import { mutatingWebhookKind, validatingWebhookKind } from '../schemas/extension/webhook-configuration.ts';
 import { leaseKind } from '../schemas/lease.ts';
 import { limitRangeKind } from '../schemas/limit-range.ts';
-import { networkPolicyKind } from '../schemas/network-policy.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { resourceQuotaKind } from '../schemas/resource-quota.ts';
 import { FALLBACK_CLASS } from '../schemas/volume/default-class.ts';
@@ -35,6 +34,7 @@ import { nodeActor } from './node/actor.ts';
 import { nodeRules } from './node/authority/rules.ts';
 import { LIVENESS, type LivenessLimits } from './node/liveness.ts';
 import { Pod } from './pod/actor.ts';
+import { NetworkPolicy } from './policy/network/actor.ts';
 import { FIRST_CLASSES, PriorityClass } from './priority/actor.ts';
 import { serviceActor } from './service/actor.ts';
 import { POOL_KEY, poolConfig, poolTextIn } from './service/balancer/config.ts';
@@ -95,7 +95,7 @@ function definitionsFor(
     CronJob,
     passiveActor(autoscalerKind),
     passiveActor(limitRangeKind),
-    passiveActor(networkPolicyKind),
+    NetworkPolicy,
     passiveActor(resourceQuotaKind),
     PersistentVolume,
     PersistentVolumeClaim,

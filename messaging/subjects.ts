@@ -107,6 +107,8 @@ export function subjectsOf(cluster: string) {
     mailShard: (shard: number) => `${root}.mail.${shard}.>`,
     node: (node: string, verb: string) => `${root}.node.${toToken(node)}.${verb}`,
     nodeAll: (node: string) => `${root}.node.${toToken(node)}.*`,
+    /** Tells a node to request its NetworkPolicy rules again. */
+    policiesChanged: (node: string) => `${root}.node.${toToken(node)}.policies.changed`,
     /** What a node says, by what it is. */
     fromNode: (node: string) => ({
       all: `${from(node)}.>`,
@@ -115,6 +117,7 @@ export function subjectsOf(cluster: string) {
       fact: (id: ActorId, fact: string) => `${from(node)}.fact.${path(id)}.${fact}`,
       cluster: (verb: string) => `${from(node)}.cluster.${verb}`,
       tunnel: `${from(node)}.tunnel`,
+      policies: `${from(node)}.policies`,
       drain: (uid: string) => `${from(node)}.drain.${toToken(uid)}`,
       drained: (asker: string, uid: string) => `${from(node)}.drained.${toToken(asker)}.${toToken(uid)}`,
     }),
@@ -125,6 +128,7 @@ export function subjectsOf(cluster: string) {
       facts: `${root}.from.*.fact.>`,
       cluster: `${root}.from.*.cluster.*`,
       tunnel: `${root}.from.*.tunnel`,
+      policies: `${root}.from.*.policies`,
       drain: `${root}.from.*.drain.*`,
       drained: (asker: string) => `${root}.from.*.drained.${toToken(asker)}.*`,
     },

@@ -78,6 +78,7 @@ export const Run = t.intersection(
   [
     t.type({ pod: t.UnknownRecord, fence: t.number }),
     t.partial({
+      policyRevision: meta(t.number, 'Start no container before the NetworkPolicies of this revision apply.'),
       automount: meta(t.UnknownRecord, "The pod's API token volume. Agents without tokens ignore it."),
     }),
   ],

@@ -7,6 +7,7 @@ import { matches } from '../../schemas/selector.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { Accepted, OfferAnswer } from '../node/protocol.ts';
+import { entriesIn } from '../policy/namespaced.ts';
 import { type Standing, standingOf } from './bound-first.ts';
 import { PREEMPTED } from './disruption.ts';
 import type { Decision } from './events.ts';
@@ -146,7 +147,13 @@ const run: PerformEffect = async ({ node, order, isPinned, attempts }: RunParams
     if (standing.verdict === 'overtaken' || standing.verdict === 'lacks') return undefined;
     if (standing.verdict === 'waits' && attempts < WAITING_ORDERS) return undefined;
     if (attempts === 0) noteMissingAccount(scope);
-    await scope.askNode(node, 'run', runOrder(scope), { withinMs: ORDER_MS });
+    const { view, fence, self } = scope;
+    // The view must show every NetworkPolicy that is older than the pod.
+    if (view.revision < fence) await view.reach(fence, ORDER_MS);
+    const policyRevision = entriesIn(view, 'networkpolicies', self.namespace).length > 0 ? fence : undefined;
+    await scope.askNode(node, 'run', Object.assign(runOrder(scope), { policyRevision }), {
+      withinMs: ORDER_MS,
+    });
     return undefined;
   } catch (error) {
     if (hasCode(error, 'REFUSED')) return { type: 'pod.refused', message: error.message, order };

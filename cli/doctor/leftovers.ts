@@ -3,6 +3,7 @@
 // by that.
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { policyTable } from '../../actors/node/drivers/firewall/table.ts';
 import { bridgeName } from '../../actors/node/drivers/network/cni.ts';
 import { type Check, ok, type Probe, warning } from '../../daemon/checks/check.ts';
 import { type Plan, placeOf, readPlan } from '../../daemon/place.ts';
@@ -72,7 +73,7 @@ function strangers({ bridges, tables, cgroups, inUse }: Traces, explained: Reado
   return [
     ...lost(bridges).map((name) => warning('leftovers', `bridge ${name}`, `ip link delete ${name}`)),
     ...lost(tables).map((name) =>
-      warning('leftovers', `nftables table ${name}`, `nft delete table ip ${name}`),
+      warning('leftovers', `nftables table ${name}`, `nft delete table ${familyOf(name)} ${name}`),
     ),
     ...lost(cgroups).map((name) =>
       warning(
@@ -82,6 +83,10 @@ function strangers({ bridges, tables, cgroups, inUse }: Traces, explained: Reado
       ),
     ),
   ];
+}
+
+function familyOf(table: string): string {
+  return table === policyTable(bridgeIn(table)) ? 'inet' : 'ip';
 }
 
 function bridgeIn(name: string): string {
@@ -99,7 +104,9 @@ export async function tracesOf(probe: Probe): Promise<Traces> {
     directories: [...new Set([...(await processDirectories(probe)), ...(await mountDirectories(probe))])],
     inUse: [...links.matchAll(/ master (troupe[0-9a-f]{9}) /g)].map(([, name]) => name!),
     bridges: [...links.matchAll(/^\d+: (troupe[0-9a-f]{9})[:@]/gm)].map(([, name]) => name!),
-    tables: [...tables.matchAll(/^table ip (troupe[0-9a-f]{9}(?:-\w+)?)$/gm)].map(([, name]) => name!),
+    tables: [...tables.matchAll(/^table (?:ip|inet) (troupe[0-9a-f]{9}(?:-\w+)?)$/gm)].map(
+      ([, name]) => name!,
+    ),
     cgroups: [...cgroups],
   };
 }

@@ -2,6 +2,7 @@
 // parts are left out or take the default that is named here.
 import type { World } from '../../../messaging/ports.ts';
 import type { NameSockets } from '../drivers/dns/port.ts';
+import type { Firewall } from '../drivers/firewall/port.ts';
 import type { HealthDoors } from '../drivers/health/port.ts';
 import type { HeldAddresses } from '../drivers/network/held-addresses.ts';
 import type { PodRoutes } from '../drivers/network/routes.ts';
@@ -70,6 +71,8 @@ export interface AgentOptions {
   readonly apiRelay?: ApiRelay;
   /** Mounts ServiceAccount tokens. Default: nothing is automounted, and projected tokens are placeholders. */
   readonly mountsTokens?: boolean;
+  /** Enforces NetworkPolicies. Default: none, for a node that carries no packets. */
+  readonly firewall?: Firewall;
   /** Tracks connections that a pod has not accepted yet. Default: termination does not wait for them. */
   readonly arrivals?: Arrivals;
   /** Announces load balancer IPs. Default: disabled. */

@@ -142,14 +142,14 @@ class RunningAgent implements Agent {
     this.images = new NodeImages(scope, options.disk, options.imageThresholds, (images) =>
       this.registration.images(images),
     );
-    this.scope = { ...scope, images: this.images };
+    this.scope = { ...scope, images: this.images, protect: (worker) => this.traffic.protect(worker) };
     this.roster = new Roster(this.scope, this.wire, new Promises(allocatable, clock));
     this.registration = this.newRegistration(allocatable);
     this.traffic = new Traffic({
       scope: this.scope,
       wire: this.wire,
       given: options,
-      addressOf: (uid) => this.roster.worker(uid)?.status().podIP,
+      roster: this.roster,
       onTrouble: (type, trouble) => this.registration.servicesTrouble(type, trouble),
     });
     this.membership = this.newMembership();
@@ -223,8 +223,8 @@ class RunningAgent implements Agent {
     });
     this.closers.push(offStatus, () => this.heart?.stop());
     this.services.start();
-    this.traffic.start();
     this.adopting = this.adopt();
+    this.traffic.start(this.adopting);
     void membership.run();
     Promise.all([this.adopting, membership.joined]).then(
       () => this.isReady(),

@@ -66,7 +66,10 @@ export const readMeasure = (value: unknown): Measure => read(Measure, value);
 export const readLogs = (value: unknown): LogsRequest => read(LogsRequest, value);
 
 /** The pod was checked where it entered the cluster; here only what the agent builds paths from. */
-export function readRun(value: unknown, mountsTokens = false): { pod: Pod; fence: number } {
+export function readRun(
+  value: unknown,
+  mountsTokens = false,
+): { pod: Pod; fence: number; policyRevision?: number } {
   const run = read(Run, value);
   const pod = run.pod as unknown as Pod;
   checkUid(pod.metadata?.uid);
@@ -80,5 +83,5 @@ export function readRun(value: unknown, mountsTokens = false): { pod: Pod; fence
     throw new TroupeError('BAD_REQUEST', 'spec.containers: must list containers whose names are DNS labels');
   }
   if (mountsTokens && run.automount) addAutomount(pod.spec!, run.automount as unknown as Automount);
-  return { pod, fence: run.fence };
+  return { pod, fence: run.fence, policyRevision: run.policyRevision };
 }

@@ -58,9 +58,9 @@ async function perform(options: InboxOptions, verb: string, message: Message): P
       return isOpen() ? roster.offer(offer) : ({ granted: false, reason: NOT_READY } satisfies OfferAnswer);
     }
     case 'run': {
-      const { pod, fence } = readRun(body, options.mountsTokens);
+      const { pod, fence, policyRevision } = readRun(body, options.mountsTokens);
       if (!isOpen()) throw new TroupeError('UNAVAILABLE', `node "${node}" is not ready to run pods`);
-      return roster.run(pod, fence);
+      return roster.run(pod, fence, policyRevision);
     }
     case 'stop':
       return roster.stop(readStop(body));

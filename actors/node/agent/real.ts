@@ -11,6 +11,8 @@ import { realDisk } from '../drivers/disk/real.ts';
 import { DNS_LIMITS } from '../drivers/dns/limits.ts';
 import { RealNameSockets } from '../drivers/dns/real-sockets.ts';
 import { openFiles } from '../drivers/files/real.ts';
+import { UNMANAGED_FIREWALL } from '../drivers/firewall/port.ts';
+import { RealFirewall } from '../drivers/firewall/real.ts';
 import { realHealthDoors } from '../drivers/health/real.ts';
 import { RealApiRelay } from '../drivers/network/api-relay.ts';
 import { cniConfDir } from '../drivers/network/cni.ts';
@@ -148,7 +150,7 @@ async function startUntil(ending: AbortController, options: RealNodeOptions): Pr
     info: { ...facts.info, kubeletVersion: options.version, kubeProxyVersion: led?.leader ?? '' },
     identity: identityOf(facts, bridge),
     avoidCidrs: network ? await foreignCidrs(bridge) : [],
-    ...(led?.parts ?? { routes: NO_ROUTES }),
+    ...(led?.parts ?? { routes: NO_ROUTES, firewall: UNMANAGED_FIREWALL }),
     onPodCIDR: async (podCIDR) => {
       await network?.open(podCIDR);
       turn?.end();
@@ -218,6 +220,7 @@ async function leading(
   const parts = {
     routes: network,
     packets: new NodeRules(rules, network.masquerade),
+    firewall: new RealFirewall(bridge),
     arrivals: realArrivals(),
     addressesHeld: new RealHeldAddresses({ bridge, cluster, address }),
     names: new RealNameSockets(clock, DNS_LIMITS),

@@ -59,6 +59,7 @@ const UNKNOWN_MACHINE: NodeInfo = {
 /** What a machine may fail to do for Services, by the condition that says so: why it does, and that it does not. */
 const SERVING = {
   ServicesUnavailable: ['RulesRefused', 'RulesKept', 'the Service proxy is ready'],
+  NetworkPolicyUnavailable: ['NotEnforced', 'Enforced', 'the node enforces NetworkPolicies'],
   [NO_BALANCING]: ['AddressesRefused', 'AddressesKept', 'the node can announce load balancer IPs'],
 } as const;
 export type ServingCondition = keyof typeof SERVING;

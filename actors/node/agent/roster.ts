@@ -71,7 +71,7 @@ export class Roster {
       : { granted: true };
   }
 
-  async run(pod: Pod, fence: number): Promise<Accepted> {
+  async run(pod: Pod, fence: number, policyRevision?: number): Promise<Accepted> {
     const uid = pod.metadata.uid!;
     const before = this.checkFence(uid, fence);
     const known = this.entries.get(uid);
@@ -79,7 +79,7 @@ export class Roster {
     if (before?.isGone && fence <= before.fence) return { accepted: false, gone: true };
     const reasons = this.promises.commit(uid, requestsOf(pod), besideOf(pod));
     if (reasons.length > 0) throw new TroupeError('REFUSED', reasons.join(', '));
-    const entry = this.add({ pod, fence, startedAt: this.node.clock.now() });
+    const entry = this.add({ pod, fence, policyRevision, startedAt: this.node.clock.now() });
     entry.kept = entry.worker.keep({});
     try {
       await entry.kept;

@@ -17,6 +17,7 @@ import type { AgentLimits } from './limits.ts';
 import type { Resolver } from './pod/dns.ts';
 import type { PodContext, SandboxFound } from './pod/events.ts';
 import { podMachine } from './pod/machine.ts';
+import type { PodWorker } from './pod/worker.ts';
 import type { Cgroups, Files } from './ports.ts';
 import { type ProbeContext, probeMachine } from './probes/machine.ts';
 import type { NodeCapacity } from './promises.ts';
@@ -57,6 +58,8 @@ export interface NodeScope {
    * long.
    */
   readonly leaveServices: (pod: Pod, sandbox: SandboxFound | undefined, mostMs: number) => Promise<void>;
+  /** Resolves when the pod's NetworkPolicies are enforced; undefined if there is nothing to wait for. */
+  readonly protect?: (worker: PodWorker) => Promise<void> | undefined;
   readonly prober: Prober;
   readonly images: Images;
   readonly announce: Announce;

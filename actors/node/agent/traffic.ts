@@ -8,12 +8,15 @@ import { Peers } from '../drivers/network/peers.ts';
 import type { AgentOptions } from './agent-options.ts';
 import { HealthChecks } from './health/checks.ts';
 import type { SandboxFound } from './pod/events.ts';
+import type { PodWorker } from './pod/worker.ts';
+import { PolicyEnforcer } from './policy/enforcer.ts';
 import { Announcer } from './proxy/announcer.ts';
 import { type Arrivals, untilTaken } from './proxy/arrivals.ts';
 import { Drain } from './proxy/drain.ts';
 import { OwnZone } from './proxy/own-zone.ts';
 import { ServiceProxy } from './proxy/proxy.ts';
 import type { ServingCondition } from './registration.ts';
+import type { Roster } from './roster.ts';
 import type { NodeScope } from './scope.ts';
 import { ServiceSubjects } from './subjects/subjects.ts';
 import type { Wire } from './wire.ts';
@@ -26,6 +29,7 @@ export interface TrafficOptions {
     | 'world'
     | 'routes'
     | 'packets'
+    | 'firewall'
     | 'arrivals'
     | 'addressesHeld'
     | 'names'
@@ -33,8 +37,7 @@ export interface TrafficOptions {
     | 'health'
     | 'apiRelay'
   >;
-  /** Of a pod that this agent has. */
-  readonly addressOf: (uid: string) => string | undefined;
+  readonly roster: Roster;
   /** Why the machine fails to do something for Services; undefined: it does not. */
   readonly onTrouble: (type: ServingCondition, trouble: string | undefined) => void;
 }
@@ -45,6 +48,7 @@ export class Traffic {
   private readonly apiRelay: AgentOptions['apiRelay'];
   private readonly peers: Peers | undefined;
   private readonly proxy: ServiceProxy | undefined;
+  private readonly policies: PolicyEnforcer | undefined;
   private readonly zone: OwnZone;
   private readonly drain: Drain | undefined;
   private readonly announcer: Announcer | undefined;
@@ -52,7 +56,7 @@ export class Traffic {
   private readonly subjects: ServiceSubjects | undefined;
   private readonly health: HealthChecks | undefined;
 
-  constructor({ scope, wire, given, addressOf, onTrouble }: TrafficOptions) {
+  constructor({ scope, wire, given, roster, onTrouble }: TrafficOptions) {
     const { world, routes, packets, addressesHeld, names, requests, health } = given;
     this.scope = scope;
     this.arrivals = given.arrivals;
@@ -89,6 +93,18 @@ export class Traffic {
         onTrouble: (trouble) => onTrouble(NO_BALANCING, trouble),
       });
     this.names = names && new NameServer(scope, random, names);
+    const { firewall } = given;
+    this.policies =
+      firewall &&
+      new PolicyEnforcer({
+        scope,
+        wire,
+        bus,
+        roster,
+        firewall,
+        onTrouble: (trouble) => onTrouble('NetworkPolicyUnavailable', trouble),
+      });
+    const addressOf = (uid: string) => roster.worker(uid)?.status().podIP;
     const serving = { world, subjects: wire.subjects, node, services, addressOf, limits };
     this.subjects = requests && new ServiceSubjects({ ...serving, requests });
     this.health = health && new HealthChecks(scope, health);
@@ -99,7 +115,12 @@ export class Traffic {
     return this.names?.servers ?? [];
   }
 
-  start(): void {
+  protect(worker: PodWorker): Promise<void> | undefined {
+    return this.policies?.protect(worker);
+  }
+
+  start(adopted: Promise<void>): void {
+    this.policies?.start(adopted);
     this.subjects?.start();
     this.health?.start();
     this.drain?.start();

@@ -47,6 +47,11 @@ export class Wire {
   readonly requestToken = (account: ActorId, spec: TokenRequestSpec): Promise<TokenRequest> =>
     this.ask('token', account, { spec }) as Promise<TokenRequest>;
 
+  /** Requests the NetworkPolicy rules for this node's pods from any host. */
+  policies(): Promise<unknown> {
+    return this.request(this.subjects.fromNode(this.node).policies, undefined, {}, CLIENT_LIMITS.readAgainMs);
+  }
+
   /** News of a pod, for hosts to pass on. */
   announce(id: ActorId, fact: string, body: object): void {
     this.publish(this.subjects.fromNode(this.node).fact(id, fact), body);

@@ -42,6 +42,8 @@ export interface ContainerScope {
   /** Ids of earlier runs that are no longer needed. */
   outdated(): readonly string[];
   ended(ok: boolean): void;
+  /** Resolves when the pod's NetworkPolicies are enforced. */
+  protect(): Promise<void> | undefined;
   folder(): Promise<void>;
   /** Of the pod; of the node when the pod uses its network. */
   readonly address: string;
@@ -116,6 +118,8 @@ async function createContainer(scope: ContainerScope, run: Creation): Promise<Co
     checkNotRoot(pod, container, image);
     await checkSeccompProfile(node.files, pod, container);
     const config = containerConfig(node, pod, container, { ...run, fence: scope.fence, image, env });
+    const protecting = scope.protect();
+    if (protecting) await protecting;
     await scope.folder();
     const mounts = await scope.mounts(run.attempt, env);
     const id = await node.runtime.call((runtime) =>

@@ -11,6 +11,8 @@ export interface KeptPod {
   readonly pod: Pod;
   /** The highest fence seen for this pod. */
   readonly fence: number;
+  /** Set if its namespace had NetworkPolicies: the node needs their rules as of this revision or later. */
+  readonly policyRevision?: number;
   /** Epoch milliseconds at which the node took the pod. */
   readonly startedAt: number;
   /** Set when the pod has been told to end. */

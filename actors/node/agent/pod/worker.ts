@@ -263,6 +263,7 @@ export class PodWorker implements UnitsHome {
       note: (type: 'Normal' | 'Warning', reason: string, message: string) =>
         this.note(type, reason, message, name),
       ended: (ok: boolean) => this.ended(name, ok),
+      protect: () => node.protect?.(this),
       folder: () => node.files.makeDirectory(`${logFolderOf(pod)}/${name}`),
       mounts: mountsFor(this, containerOf(pod, name)),
     };

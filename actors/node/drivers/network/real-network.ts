@@ -1,5 +1,7 @@
 // The pod network of one node on this machine: bridge, CNI configuration, masquerading, and the routes to
 // the pods of other nodes, put together. Packets of pods are made small enough for the ways that there are.
+
+import { policyTable } from '../firewall/table.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { makeBridge } from './bridge.ts';
 import { removeCni, writeCni } from './cni.ts';
@@ -87,6 +89,7 @@ export async function removePodNetwork({ directory, bridge }: NetworkPlace): Pro
   await removeCni({ directory, bridge });
   await removeTable(bridge);
   await removeTable(leftTable(bridge));
+  await removeTable(policyTable(bridge), runProgram, 'inet');
   // Which virtual services are ours stands in the table that goes next.
   await new IpvsKernel(bridge).remove();
   await removePacketRules(bridge);

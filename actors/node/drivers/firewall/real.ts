@@ -1,0 +1,59 @@
+// The Firewall port on nft(8). The node's table exists only while one of its pods is isolated.
+import { TroupeError } from '../../../../schemas/errors.ts';
+import { refusalIn } from '../network/nftables/real-rules.ts';
+import { noTable, removeTable } from '../network/nftables/remove-table.ts';
+import type { Run } from '../network/real-routes.ts';
+import { runProgram } from '../runtime/programs.ts';
+import type { Firewall, FirewallRules } from './port.ts';
+import { policyTable, tableText } from './table.ts';
+
+const BRIDGE_SETTINGS = ['bridge-nf-call-iptables', 'bridge-nf-call-ip6tables'];
+const BRIDGE_UNFILTERED =
+  'traffic between pods on this node bypasses nftables: run modprobe br_netfilter && sysctl -w ' +
+  BRIDGE_SETTINGS.map((name) => `net.bridge.${name}=1`).join(' ');
+
+export class RealFirewall implements Firewall {
+  private readonly bridge: string;
+  private readonly table: string;
+  private readonly run: Run;
+  /** The machine's state after the last write; undefined without a table. */
+  private written: { readonly listing: string; readonly filtersBridge: boolean } | undefined;
+
+  constructor(bridge: string, run: Run = runProgram) {
+    this.bridge = bridge;
+    this.table = policyTable(bridge);
+    this.run = run;
+  }
+
+  async apply(rules: FirewallRules): Promise<string | undefined> {
+    if (rules.pods.length === 0) {
+      await removeTable(this.table, this.run, 'inet');
+      this.written = undefined;
+      return undefined;
+    }
+    const text = noTable(this.table, 'inet') + tableText(this.bridge, rules);
+    const { exitCode, stderr } = await this.run('nft', ['-f', '-'], text);
+    if (exitCode !== 0)
+      throw new TroupeError('SETUP', `nftables rejected the rules: ${refusalIn(stderr, exitCode)}`);
+    this.written = await this.inspect();
+    return this.written.filtersBridge ? undefined : BRIDGE_UNFILTERED;
+  }
+
+  async isIntact(): Promise<boolean> {
+    const { written } = this;
+    if (!written) return true;
+    const { listing, filtersBridge } = await this.inspect();
+    return listing !== '' && listing === written.listing && filtersBridge === written.filtersBridge;
+  }
+
+  private async inspect(): Promise<{ listing: string; filtersBridge: boolean }> {
+    const [table, settings] = await Promise.all([
+      this.run('nft', ['list', 'table', 'inet', this.table]),
+      this.run(
+        'cat',
+        BRIDGE_SETTINGS.map((name) => `/proc/sys/net/bridge/${name}`),
+      ),
+    ]);
+    return { listing: table.stdout, filtersBridge: settings.stdout === '1\n1\n' };
+  }
+}

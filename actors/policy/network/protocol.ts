@@ -1,0 +1,29 @@
+// What a host tells a node about NetworkPolicies: the rules for its pods, with selectors and port names resolved.
+// Nodes therefore need no access to other nodes' pods, and no text from a manifest reaches the packet filter.
+import * as t from 'io-ts';
+
+/** The first and last port, or IPv4 address as a number. */
+const Span = t.tuple([t.number, t.number]);
+export type Span = t.TypeOf<typeof Span>;
+
+/** Allows connections that match every field present. `peers` is an index into the address sets. */
+const Allowance = t.partial({ peers: t.number, protocol: t.keyof({ TCP: 0, UDP: 0, SCTP: 0 }), ports: Span });
+export type Allowance = t.TypeOf<typeof Allowance>;
+
+/** An absent direction is unrestricted; an empty one allows nothing. */
+const Isolation = t.partial({ ingress: t.array(Allowance), egress: t.array(Allowance) });
+export type Isolation = t.TypeOf<typeof Isolation>;
+
+export const NodePolicies = t.type(
+  {
+    /** Includes every change up to this revision. */
+    revision: t.number,
+    /** The namespaces that have policies. */
+    namespaces: t.array(t.string),
+    /** The node's pods in those namespaces, by uid. */
+    pods: t.record(t.string, Isolation),
+    addressSets: t.array(t.array(Span)),
+  },
+  'NodePolicies',
+);
+export type NodePolicies = t.TypeOf<typeof NodePolicies>;

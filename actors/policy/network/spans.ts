@@ -1,0 +1,39 @@
+// Sets of IPv4 addresses as sorted spans that neither overlap nor touch, as an nftables interval set requires.
+import { isAddress, isNetwork } from '../../../schemas/addresses.ts';
+import { parseRange } from '../../../schemas/ipv4-range.ts';
+import type { Span } from './protocol.ts';
+
+/** The span of an IPv4 address or CIDR; none for anything else. */
+export function spansOf(text = ''): Span[] {
+  if (text.includes(':') || !(isAddress(text) || isNetwork(text))) return [];
+  const { first, last } = parseRange(text);
+  return [[first, last]];
+}
+
+export function merged(spans: readonly Span[]): Span[] {
+  const result: Span[] = [];
+  for (const [first, last] of spans.toSorted((a, b) => a[0] - b[0])) {
+    const previous = result.at(-1);
+    if (previous && first <= previous[1] + 1) previous[1] = Math.max(previous[1], last);
+    else result.push([first, last]);
+  }
+  return result;
+}
+
+/** Each exception lies inside `cidr`. */
+export function blockSpans({ cidr, except = [] }: { cidr: string; except?: readonly string[] }): Span[] {
+  const [whole] = spansOf(cidr);
+  if (!whole) return [];
+  const result: Span[] = [];
+  let [next] = whole;
+  for (const [first, last] of merged(except.flatMap((one) => spansOf(one)))) {
+    result.push([next, first - 1]);
+    next = last + 1;
+  }
+  result.push([next, whole[1]]);
+  return result.filter(([first, last]) => first <= last);
+}
+
+export function includes(spans: readonly Span[], value: number): boolean {
+  return spans.some(([first, last]) => first <= value && value <= last);
+}
