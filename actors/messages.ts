@@ -33,6 +33,7 @@ import {
   PodGaveWay,
   PodGone,
   PodGranted,
+  PodHeld,
   PodPlace,
   PodRefused,
   PodUnplaced,
@@ -247,6 +248,7 @@ export const MAIL_MESSAGES: readonly MessageRow[] = [
     about: 'The cluster changed: retry scheduling.',
     body: PodPlace,
   },
+  { subject: toPod, from: itself, about: 'The pod is gated, or has another scheduler.', body: PodHeld },
   { subject: toPod, from: itself, about: 'The node rejected the pod.', body: PodRefused },
   {
     subject: toPod,

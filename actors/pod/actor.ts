@@ -13,6 +13,7 @@ import { checkPodStatus } from './gates.ts';
 import { podMachine } from './machine.ts';
 import { needsReconcile, observePod, WATCHES } from './observe.ts';
 import { podStatus } from './status.ts';
+import { newPodRules, POD_SUBRESOURCES } from './subresources.ts';
 import { whyPlaced } from './why.ts';
 
 export const Pod = defineKind({
@@ -31,6 +32,8 @@ export const Pod = defineKind({
     return { accepted: false, unknown: true } satisfies ReportAnswer;
   },
   admission: { admit: admitPriority, fields: ['priorityClassName', 'priority', 'preemptionPolicy'] },
+  plugins: [newPodRules],
+  subresources: POD_SUBRESOURCES,
   verbs: { evict: evictPod, why: whyPlaced },
   checkStatus: checkPodStatus,
   checkLimits(before, { metadata: { name } }, { limits: { maxPods }, view }) {

@@ -11,6 +11,7 @@ import { entriesIn } from '../policy/namespaced.ts';
 import { type Standing, standingOf } from './bound-first.ts';
 import { PREEMPTED } from './disruption.ts';
 import type { Decision } from './events.ts';
+import { heldBecause } from './held.ts';
 import { nodeTableOf } from './node-table.ts';
 import { repelledOn } from './placement/beside.ts';
 import { type Choice, choose } from './placement/choose.ts';
@@ -34,6 +35,7 @@ const REASONS_KEPT = 1_024;
 const STAYS: Standing = { verdict: 'stays' };
 
 const place: PerformEffect = async (_params, scope) => {
+  if (heldBecause(scope.object)) return { type: 'pod.held' };
   const table = nodeTableOf(scope.view);
   const wanted = wantedOf(scope.object);
   const choice = choose(wanted, table, OFFERS);
@@ -162,6 +164,16 @@ const run: PerformEffect = async ({ node, order, isPinned, attempts }: RunParams
   }
 };
 
+/** Sends the changed spec of a running pod to its node. The machine repeats it until the node reports it. */
+const update: PerformEffect = async ({ node }: { node: string }, scope) => {
+  try {
+    await scope.askNode(node, 'run', { pod: scope.object, fence: scope.fence }, { withinMs: ORDER_MS });
+  } catch (error) {
+    if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'STALE_FENCE', 'REFUSED')) throw error;
+  }
+  return undefined;
+};
+
 const stop: PerformEffect = async (params: { node: string }, scope) => {
   const { uid, fence, object } = scope;
   const { namespace, name } = scope.self;
@@ -181,7 +193,7 @@ const note: PerformEffect = async (occurrence: Occurrence, scope) => {
   return undefined;
 };
 
-export const podEffects = { place, preempt, run, stop, note };
+export const podEffects = { place, preempt, run, update, stop, note };
 
 /** What the pod keeps of the decision: little, since every record carries it. */
 function decisionOf(

@@ -42,6 +42,9 @@ export const PodUnplaced = t.intersection(
   'PodUnplaced',
 );
 
+/** The pod has scheduling gates, or names another scheduler. */
+export const PodHeld = t.type({ type: t.literal('pod.held') }, 'PodHeld');
+
 /** Something has changed that may help: look for a node again. */
 export const PodPlace = t.type({ type: t.literal('pod.place') }, 'PodPlace');
 
@@ -91,6 +94,7 @@ export type PodEvict = t.TypeOf<typeof PodEvict>;
 export const PodEvent = t.union([
   PodGranted,
   PodUnplaced,
+  PodHeld,
   PodPlace,
   PodRefused,
   PodGaveWay,
@@ -101,5 +105,8 @@ export const PodEvent = t.union([
 ]);
 
 export type PodEvent = MachineEvent<
-  t.TypeOf<typeof PodEvent> | { readonly type: 'eviction.due' } | { readonly type: 'orphan.due' }
+  | t.TypeOf<typeof PodEvent>
+  | { readonly type: 'eviction.due' }
+  | { readonly type: 'orphan.due' }
+  | { readonly type: 'update.due' }
 >;

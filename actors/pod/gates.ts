@@ -1,9 +1,11 @@
 // Conditions of a pod that others than its node set, and what they mean: readiness gates. The node says
 // whether the containers are ready; whether the pod is depends on its gates, too. Pure.
+
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import { timestamp } from '../../schemas/time.ts';
+import { awaitsOtherScheduler } from './held.ts';
 import type { Condition, ReportedStatus } from './status.ts';
 
 /** What only the node and the Pod actor say. */
@@ -17,7 +19,8 @@ const OWN: ReadonlySet<string> = new Set([
   'Quarantined',
 ]);
 
-const isForeign = ({ type }: Condition) => !OWN.has(type);
+const isForeign = ({ type }: Condition, pod: KubeObject) =>
+  !OWN.has(type) || (type === 'PodScheduled' && awaitsOtherScheduler(pod));
 
 const conditionsIn = ({ status }: KubeObject): readonly Condition[] =>
   (status as ReportedStatus | undefined)?.conditions ?? [];
@@ -36,7 +39,7 @@ export function checkPodStatus(before: KubeObject, after: KubeObject): void {
       throw new TroupeError('INVALID', `${path}.type: Duplicate value: ${JSON.stringify(condition.type)}`);
     }
     types.add(condition.type);
-    if (isForeign(condition)) continue;
+    if (isForeign(condition, before)) continue;
     const stands = conditionsIn(before).find(({ type }) => type === condition.type);
     if (!sameJson(stands, condition)) throw forbidden(path, `only Troupe may set ${condition.type}`);
   }
@@ -47,7 +50,7 @@ const forbidden = (path: string, why: string) => new TroupeError('INVALID', `${p
 /** The conditions of others in a status that a user has written. One that does not say since when gets the time. */
 export function foreignConditions(object: KubeObject, known: readonly Condition[], at: number): Condition[] {
   return conditionsIn(object)
-    .filter(isForeign)
+    .filter((condition) => isForeign(condition, object))
     .map((condition) => {
       if (condition.lastTransitionTime) return condition;
       const before = known.find(({ type }) => type === condition.type);

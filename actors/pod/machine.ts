@@ -8,8 +8,10 @@ import { sameJson } from '../../schemas/same-json.ts';
 import { withEnd } from '../kernel/api/verbs.ts';
 import { effect, eventOf, kernelEffect, kernelEffects } from '../kernel/registry/machine-types.ts';
 import { boundTo, leftBehind, refusedBy, replaceMs, unplacedAfter } from './binding.ts';
-import { BY_GARBAGE_COLLECTION, disruptionOf, type NodeSeen, ORPHAN_MS, PREEMPTED } from './disruption.ts';
-import type { Decision, PodEvent } from './events.ts';
+import type { PodContext } from './context.ts';
+import { BY_GARBAGE_COLLECTION, disruptionOf, ORPHAN_MS, PREEMPTED } from './disruption.ts';
+import type { PodEvent } from './events.ts';
+import { heldBecause } from './held.ts';
 import {
   announceNews,
   foreignAfter,
@@ -23,41 +25,11 @@ import {
   orderToLeave,
 } from './known.ts';
 import { noted, preempted } from './leaving.ts';
-import { type Condition, isEnded, type ReportedStatus } from './status.ts';
+import { isEnded, type ReportedStatus } from './status.ts';
 
-export interface PodContext {
-  readonly object: KubeObject;
-  /** Failed attempts in a row, of whatever the state tries. */
-  readonly attempts: number;
-  /** The last status the node reported, and its counter. */
-  readonly reported?: ReportedStatus;
-  /** Conditions that users have set, and the pod's readiness by its containers and its gates. */
-  readonly foreign?: readonly Condition[];
-  readonly ready?: Condition;
-  readonly counter: number;
-  /** The node whose counter that is: another one counts anew. */
-  readonly counted?: string;
-  /** True when the user has named the node: no other will do. */
-  readonly pinned?: boolean;
-  /** Why no node took it, in words. */
-  readonly unplaced?: string;
-  /** What nodes said that seemed to have room. */
-  readonly asked?: Readonly<Record<string, readonly string[]>>;
-  /** Kinds of change that may help it, see `placement/helps.ts`. */
-  readonly helpedBy?: readonly string[];
-  /** The node on which room is made for it, and who has to leave there. */
-  readonly nominated?: string;
-  readonly victims?: readonly { readonly key: string; readonly uid: string }[];
-  /** Why it is where it is. */
-  readonly decision?: Decision;
-  /** Epoch milliseconds of the binding, and of the last failed placement. */
-  readonly scheduledAt?: number;
-  readonly unplacedAt?: number;
-  /** How its node is, when there is something to say of it. */
-  readonly node?: NodeSeen;
-  /** Why it was made to leave. */
-  readonly disruption?: Condition;
-}
+export type { PodContext };
+
+const UPDATE_RETRY_MS = 5_000;
 
 const grow = (firstMs: number, mostMs: number) => (arg: { context: PodContext }) =>
   Math.min(firstMs * 2 ** Math.min(arg.context.attempts, 20), mostMs);
@@ -77,7 +49,8 @@ function armOrphan(before: PodContext, after: PodContext, enqueue: Enqueue): voi
 }
 
 /** A deadline that belongs to no state of its own: its event bears its name. */
-const due = (type: 'eviction.due' | 'orphan.due', delay: number) => raise({ type }, { id: type, delay });
+const due = (type: 'eviction.due' | 'orphan.due' | 'update.due', delay: number) =>
+  raise({ type }, { id: type, delay });
 
 /** The ways of a pod that is made to leave: its node ends it in good order, or it goes at once. */
 const LEAVE = [
@@ -97,7 +70,12 @@ export const podMachine = setup({
     run: effect<{ node: string; order: string; isPinned: boolean; attempts: number }>(),
     preempt: effect<Pick<PodContext, 'victims'>>(),
     stop: effect<{ node: string }>(),
+    update: effect<{ node: string }>(),
     ...kernelEffects,
+    syncSpec: enqueueActions(({ context, enqueue }) => {
+      enqueue({ type: 'update', params: { node: nodeOf(context.object) } } as never);
+      enqueue(due('update.due', UPDATE_RETRY_MS) as never);
+    }),
     takeNode: enqueueActions(({ context, event, enqueue }) => {
       const after = { ...context, ...nodeAfter(context, eventOf(event, 'node.state'), event.at) };
       announceNews(context, after, enqueue);
@@ -185,6 +163,14 @@ export const podMachine = setup({
       const { metadata } = withEnd(context.object, orderToLeave(event).graceSeconds, event.at);
       return metadata.deletionGracePeriodSeconds === 0;
     },
+    isReleased: ({ context }) => heldBecause(context.object) === undefined,
+    /** A Binding named another node during the offer. */
+    isBoundElsewhere: ({ context, event }) =>
+      ![eventOf(event, 'pod.granted').node, ''].includes(nodeOf(context.object)),
+    isNodeBehind: ({ context: { object, reported }, event }) => {
+      const status = event.type === 'node.reported' ? (event.status as ReportedStatus) : reported;
+      return Number(status?.observedGeneration) < (object.metadata.generation ?? 1);
+    },
     isOrphan: ({ context }) => context.node?.exists === false,
     /** Nobody holds its object, or the node that could say how it ended is no more. */
     isLetGo: ({ context: { object, node } }) =>
@@ -222,11 +208,20 @@ export const podMachine = setup({
       // Longer than all its offers may take: a second round beside the first would leave promises behind.
       after: { 20000: { target: 'placing', reenter: true, actions: 'tryAgain' } },
       on: {
-        'pod.granted': { target: 'bound', actions: ['forgetNode', 'bind', 'announceBinding'] },
+        'pod.granted': [
+          { guard: 'isBoundElsewhere', target: 'placing', reenter: true },
+          { target: 'bound', actions: ['forgetNode', 'bind', 'announceBinding'] },
+        ],
+        'pod.held': 'held',
         'pod.unplaced': { target: 'unschedulable', actions: 'keepWhy' },
         ...UNPLACED,
         'object.deleted': 'gone',
       },
+    },
+    held: {
+      tags: 'settled',
+      always: { guard: 'isReleased', target: 'placing' },
+      on: { ...UNPLACED, 'object.deleted': 'gone' },
     },
     unschedulable: {
       entry: [
@@ -255,6 +250,11 @@ export const podMachine = setup({
         'node.reported': [
           { guard: and(['isNews', 'isGone']), actions: 'keepCounter' },
           { guard: and(['isNews', 'isEnded']), target: 'ended', actions: ['announceReport', 'keepReport'] },
+          {
+            guard: and(['isNodeBehind', 'isNews']),
+            target: 'running',
+            actions: ['announceReport', 'keepReport', 'syncSpec'],
+          },
           { guard: 'isNews', target: 'running', actions: ['announceReport', 'keepReport'] },
         ],
         'pod.refused': {
@@ -287,6 +287,8 @@ export const podMachine = setup({
     running: {
       tags: 'settled',
       on: {
+        'object.changed': { guard: 'isNodeBehind', actions: ['rearm', 'syncSpec'] },
+        'update.due': { guard: 'isNodeBehind', actions: 'syncSpec' },
         'node.reported': [
           { guard: and(['isNews', 'isGone']), target: 'bound', actions: 'keepCounter' },
           { guard: and(['isNews', 'isEnded']), target: 'ended', actions: ['announceReport', 'keepReport'] },

@@ -1,7 +1,9 @@
 // What users see of a pod: the node's report, joined with what only the Pod actor knows (its placement). Also
 // what of a report is news. Pure.
+
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';
+import { GATED, heldBecause } from './held.ts';
 import type { PodContext } from './machine.ts';
 
 export interface Condition {
@@ -31,7 +33,7 @@ export function podStatus(state: State): Record<string, unknown> {
     .filter(({ type }) => type !== 'PodScheduled' && type !== disruption?.type)
     .map((condition) => (condition.type === 'Ready' && ready ? ready : condition));
   const own = [scheduled, disruption].filter((condition) => condition !== undefined);
-  const conditions = [...others, ...own, ...foreign];
+  const conditions = [...others, ...own, ...foreign.filter(({ type }) => type !== scheduled?.type)];
   const { nominated: nominatedNodeName } = context;
   const room = nominatedNodeName === undefined ? {} : { nominatedNodeName };
   return {
@@ -42,9 +44,24 @@ export function podStatus(state: State): Record<string, unknown> {
   };
 }
 
-function scheduledCondition({ scheduledAt, unplaced, unplacedAt }: PodContext): Condition | undefined {
+function scheduledCondition({
+  object,
+  scheduledAt,
+  unplaced,
+  unplacedAt,
+}: PodContext): Condition | undefined {
   if (scheduledAt !== undefined) {
     return { type: 'PodScheduled', status: 'True', lastTransitionTime: timestamp(scheduledAt) };
+  }
+  if (heldBecause(object) === GATED) {
+    const lastTransitionTime = object.metadata.creationTimestamp;
+    return {
+      type: 'PodScheduled',
+      status: 'False',
+      reason: 'SchedulingGated',
+      message: GATED,
+      lastTransitionTime,
+    };
   }
   if (unplaced === undefined) return undefined;
   return {

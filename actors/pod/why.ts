@@ -1,6 +1,7 @@
 // `why` a pod is where it is, or nowhere: what every node says to it and how good each would be, as this host
 // sees them now; and what was decided when it was bound. Only tells: nothing is asked of nodes and nothing
 // changes.
+
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Decided, NodeVerdict, PlacementReport } from '../../schemas/placement-report.ts';
@@ -9,6 +10,7 @@ import { notFound } from '../kernel/api/verbs.ts';
 import type { OwnVerb } from '../kernel/registry/definition.ts';
 import { type ActorRecord, decodeRecord } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
+import { heldBecause } from './held.ts';
 import type { PodContext } from './machine.ts';
 import { type NodeTable, nodeTableOf } from './node-table.ts';
 import { type Choice, choose, scoreParts } from './placement/choose.ts';
@@ -45,7 +47,7 @@ function reportOf({ object, actor }: ActorRecord, view: View): PlacementReport {
     state: String(actor.value),
     ...(bound && { nodeName: bound }),
     ...(context.nominated && { nominatedNodeName: context.nominated }),
-    message: context.unplaced ?? sentenceOf(object, choice),
+    message: heldBecause(object) ?? context.unplaced ?? sentenceOf(object, choice),
     ...(context.scheduledAt !== undefined && { decided: decidedOf(context) }),
     nodes: verdicts(wanted, scene, choice, asked).map((verdict) =>
       verdict.couldMakeRoom ? withVictims(verdict, wanted, table, budgetsOf(view)) : verdict,

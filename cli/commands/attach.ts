@@ -36,7 +36,11 @@ export const command: CommandDefinition<AttachFlags> = {
     const client = await session.client();
     const pod = await livingPod(client, path, 'attach');
     const container = containerOf(session, pod, flags.container, flags.quiet);
-    const all = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])];
+    const all = [
+      ...(pod.spec?.initContainers ?? []),
+      ...(pod.spec?.containers ?? []),
+      ...(pod.spec?.ephemeralContainers ?? []),
+    ];
     const spec = all.find(({ name }) => name === container);
     const stdin = flags.stdin === true;
     let tty = wantsTty(session, flags);

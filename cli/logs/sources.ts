@@ -88,5 +88,9 @@ export function sourcesOf(session: Session, pods: readonly Pod[], wanted: Wanted
 
 /** Init containers first, as they run. */
 function inOrder({ spec }: Pod): string[] {
-  return [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])].map(({ name }) => name);
+  return [
+    ...(spec?.initContainers ?? []),
+    ...(spec?.containers ?? []),
+    ...(spec?.ephemeralContainers ?? []),
+  ].map(({ name }) => name);
 }

@@ -35,6 +35,8 @@ const PARTS: Readonly<Record<string, Readonly<Record<string, Part>>>> = {
   },
   pods: {
     attach: { kind: 'PodAttachOptions', verbs: STREAM },
+    binding: { kind: 'Binding', verbs: ['create'] },
+    ephemeralcontainers: { kind: 'Pod', verbs: ['get', 'patch', 'update'] },
     eviction: { kind: 'Eviction', group: 'policy', version: 'v1', verbs: ['create'] },
     exec: { kind: 'PodExecOptions', verbs: STREAM },
     log: { kind: 'Pod', verbs: ['get'] },

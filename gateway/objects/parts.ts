@@ -1,4 +1,5 @@
 // What belongs to an object and is asked for by a path of its own: its status, its scale, the eviction of a pod.
+
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -8,6 +9,7 @@ import type { ValueAnswer } from '../answers.ts';
 import type { GatewayLimits } from '../limits.ts';
 import { type Asked, mediaTypeOf } from '../request.ts';
 import { patchObject } from './patch.ts';
+import { answerPodPart, POD_PARTS } from './pod-parts.ts';
 import { getObject } from './read.ts';
 import { type Target, unserved } from './target.ts';
 import { isTrial, writeOptions, written } from './write.ts';
@@ -20,6 +22,7 @@ export function answerPart(
 ): Promise<ValueAnswer> {
   const { method } = asked;
   const { part, id } = target;
+  if (id.plural === 'pods' && POD_PARTS.includes(part)) return answerPodPart(client, asked, target, limits);
   if (part === 'status' && method === 'GET') return getObject(client, asked, target);
   if (part === 'status' && method === 'PATCH') return patchObject(client, asked, target, limits);
   if (part === 'status' && method === 'PUT') return replaceStatus(client, asked, target);

@@ -24,7 +24,7 @@ export async function patchObject(
   const { door } = client;
   const type = mediaTypeOf(asked);
   const patch = await asked.body();
-  const subresource = target.part === 'status' ? 'status' : undefined;
+  const subresource = target.part || undefined;
   const options = { ...writeOptions(asked.query), subresource };
   const send = (body: unknown, resourceVersion?: string): Promise<ApiAnswer> =>
     door.ask('patch', target.id, { body, options: { ...options, resourceVersion } });

@@ -8,9 +8,12 @@ export function containerNamesOf(pod: KubeObject): {
   readonly all: string[];
   readonly default: string | undefined;
 } {
-  const spec = (pod.spec ?? {}) as { containers?: { name: string }[]; initContainers?: { name: string }[] };
+  const spec = (pod.spec ?? {}) as Record<string, { name: string }[] | undefined>;
   const own = (spec.containers ?? []).map(({ name }) => name);
-  const all = [...own, ...(spec.initContainers ?? []).map(({ name }) => `${name}`)];
+  const all = [
+    ...own,
+    ...[...(spec.initContainers ?? []), ...(spec.ephemeralContainers ?? [])].map(({ name }) => `${name}`),
+  ];
   const marked = pod.metadata.annotations?.['kubectl.kubernetes.io/default-container'];
   return { all, default: marked && all.includes(marked) ? marked : own[0] };
 }

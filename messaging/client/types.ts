@@ -41,7 +41,7 @@ export interface PatchOptions {
   /** Fail with CONFLICT if the object has changed since this revision. */
   readonly resourceVersion?: string;
   /** Patch only the status. For a Pod, only conditions that its node does not set. */
-  readonly subresource?: 'status';
+  readonly subresource?: 'status' | 'binding' | 'ephemeralcontainers';
 }
 
 export interface DeleteOptions {

@@ -33,12 +33,29 @@ export function checkContainers(spec: PodSpec, findings: Findings): void {
   spec.ephemeralContainers?.forEach((container, i) => {
     const path = `spec.ephemeralContainers[${i}]`;
     checkContainer(container, path, names, volumes, findings);
+    container.volumeMounts?.forEach((mount, j) => {
+      for (const field of ['subPath', 'subPathExpr'] as const) {
+        if (mount[field])
+          findings.forbidden(
+            `${path}.volumeMounts[${j}].${field}`,
+            'cannot be set for an Ephemeral Container',
+          );
+      }
+    });
     const target = container.targetContainerName;
-    if (target && !spec.containers.some((other) => other.name === target)) {
+    if (target && ![...spec.containers, ...(spec.initContainers ?? [])].some(({ name }) => name === target)) {
       findings.notFound(`${path}.targetContainerName`, target);
     }
-    for (const field of ['ports', 'lifecycle', ...PROBES] as const) {
-      if (container[field] !== undefined) {
+    for (const field of [
+      'ports',
+      'lifecycle',
+      'resources',
+      'resizePolicy',
+      'restartPolicy',
+      'restartPolicyRules',
+      ...PROBES,
+    ] as const) {
+      if (Object.keys(container[field] ?? {}).length > 0) {
         findings.forbidden(`${path}.${field}`, 'not allowed for ephemeral containers');
       }
     }

@@ -32,6 +32,29 @@ export function checkPodUpdate(before: Pod, after: Pod, findings: Findings): voi
   if (changes.length > 0) findings.forbidden('spec', listed(MAY_CHANGE, changes));
 }
 
+/** Reports fields that only an existing pod can get. */
+export function checkNewPod({ spec }: Pod, findings: Findings): void {
+  if (spec!.ephemeralContainers?.length) {
+    findings.forbidden(
+      'spec.ephemeralContainers',
+      'cannot be set on create; use the ephemeralcontainers updater instead',
+    );
+  }
+  if (spec!.nodeName && spec!.schedulingGates?.length) {
+    findings.forbidden('spec.nodeName', 'cannot be set until all schedulingGates have been cleared');
+  }
+}
+
+/** Ephemeral containers can only be added. */
+export function checkEphemeralUpdate(before: Pod, after: Pod, findings: Findings): void {
+  for (const old of before.spec!.ephemeralContainers ?? []) {
+    const next = after.spec!.ephemeralContainers?.find(({ name }) => name === old.name);
+    if (changesOf(old, next, '').length === 0) continue;
+    const detail = `existing ephemeral containers "${old.name}" may not be ${next ? 'changed' : 'removed'}`;
+    findings.forbidden('spec.ephemeralContainers', detail);
+  }
+}
+
 function checkDeadline(was: number | undefined, is: number | undefined, findings: Findings): void {
   const path = 'spec.activeDeadlineSeconds';
   if (was === undefined || was === is) return;
@@ -64,8 +87,6 @@ function withoutAllowed(was: PodSpec, is: PodSpec): PodSpec {
     ...is,
     containers: images(is.containers, was.containers)!,
     initContainers: images(is.initContainers, was.initContainers),
-    // Debug containers come through a door of their own.
-    ephemeralContainers: is.ephemeralContainers,
     activeDeadlineSeconds: was.activeDeadlineSeconds,
     tolerations: was.tolerations,
     schedulingGates: was.schedulingGates,

@@ -176,3 +176,41 @@ describe.each(CARRIERS)('over %s', (carrier, more) => {
     ]);
   });
 });
+
+test('kubectl debug runs a container in the namespaces of its target', async () => {
+  const script = 'read word; echo got $word; wget -qO- 127.0.0.1; tr "\\0" " " < /proc/1/cmdline';
+  const debug = 'debug web --image=busybox --quiet -i'.split(' ');
+  const flags = ['--profile=general', '--target=main', '-c', 'first', '--', 'sh', '-c', script];
+  expect(await run([...debug, ...flags], {}, 'input\n')).toMatchObject({ code: 0 });
+  await cluster.client
+    .pod('web')
+    .until(({ status }) => !!status?.ephemeralContainerStatuses?.[0]?.state?.terminated);
+  expect((await run('logs web -c first')).out).toMatch(/^got input\nhello\nsleep 3600/);
+
+  expect((await run('debug web --image=busybox --profile=sysadmin -c admin -- sleep 600')).code).toBe(0);
+  await cluster.client
+    .pod('web')
+    .until(({ status }) => !!status?.ephemeralContainerStatuses?.some(({ state }) => state?.running));
+  expect(await run('exec web -c admin -- ls /dev/kmsg')).toMatchObject({ code: 0, out: '/dev/kmsg\n' });
+});
+
+test('a pod of another scheduler runs once it is bound, and restarts with a new image', async () => {
+  const pod = busybox('bound', ['sleep', '600']);
+  await cluster.client.create({
+    ...pod,
+    spec: { ...pod.spec, schedulerName: 'other', terminationGracePeriodSeconds: 0 },
+  });
+  const target = { name: (await run('get nodes -o jsonpath={.items[0].metadata.name}')).out };
+  const binding = JSON.stringify({ apiVersion: 'v1', kind: 'Binding', metadata: { name: 'bound' }, target });
+  const bind = () => run('create --raw /api/v1/namespaces/default/pods/bound/binding -f -', {}, binding);
+  expect(await bind()).toMatchObject({ code: 0 });
+  await cluster.client.pod('bound').until(({ status }) => status?.phase === 'Running');
+  expect((await bind()).err).toMatch(/Conflict.*is already assigned/);
+  await run('set image pod/bound main=docker.io/library/busybox:latest');
+  await cluster.client
+    .pod('bound')
+    .until(
+      ({ status }) =>
+        !!status?.containerStatuses?.some(({ ready, restartCount }) => ready && restartCount === 1),
+    );
+});

@@ -7,6 +7,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 interface PodSpec {
   readonly nodeName?: string;
   readonly containers?: readonly { readonly name: string }[];
+  readonly ephemeralContainers?: readonly { readonly name: string }[];
   readonly initContainers?: readonly { readonly name: string }[];
 }
 
@@ -32,7 +33,10 @@ export function streamOrder(verb: string, pod: KubeObject, asked: unknown): { no
 /** The container that is meant: the one named, the one marked as default, the only one. */
 function containerOf(pod: KubeObject, spec: PodSpec, asked: unknown): string {
   const own = (spec.containers ?? []).map(({ name }) => name);
-  const all = [...own, ...(spec.initContainers ?? []).map(({ name }) => name)];
+  const all = [
+    ...own,
+    ...[...(spec.initContainers ?? []), ...(spec.ephemeralContainers ?? [])].map(({ name }) => name),
+  ];
   const { name, annotations } = pod.metadata;
   const named = asked === undefined || asked === '' ? undefined : String(asked);
   if (named !== undefined && !all.includes(named))

@@ -55,7 +55,8 @@ export function* performVerb(request: VerbRequest, context: VerbContext): Admitt
   const { verb, body } = request;
   checkDepth(body);
   const { subresource } = request.options;
-  if (subresource !== undefined && (subresource !== 'status' || verb !== 'patch')) {
+  const part = context.definition.subresources?.get(subresource ?? '');
+  if (subresource !== undefined && ((subresource !== 'status' && !part) || verb !== 'patch')) {
     throw new TroupeError('UNSUPPORTED', `${verb} of the subresource ${JSON.stringify(subresource)}`);
   }
   if (verb === 'delete') {
@@ -70,6 +71,10 @@ export function* performVerb(request: VerbRequest, context: VerbContext): Admitt
     checkUid((body as Partial<KubeObject>).metadata?.uid, current.object);
     checkRevision(request.options.resourceVersion, context);
     checkRevision((body as Partial<KubeObject>).metadata?.resourceVersion, context);
+    if (part) {
+      const definition = { ...context.definition, checkUpdate: part.checkUpdate };
+      return yield* change(part.update(current.object, body), request, { ...context, definition });
+    }
     if (subresource) return yield* changeStatus(body as Partial<KubeObject>, request, context);
     return yield* change(mergePatch(current.object, body) as KubeObject, request, context);
   }

@@ -104,6 +104,14 @@ export type CheckLimits = (
   host: { readonly limits: KernelLimits; readonly view: View },
 ) => void;
 
+/** A subresource that changes fields which an ordinary update may not. It is written with `patch`. */
+export interface Subresource {
+  /** The object after the request, to be admitted and validated. `body` is unvalidated. */
+  readonly update: (before: KubeObject<any, any>, body: any) => KubeObject<any, any>;
+  /** Replaces the kind's `checkUpdate`. */
+  readonly checkUpdate: (before: KubeObject<any, any>, after: KubeObject<any, any>) => void;
+}
+
 export interface ActorLimits {
   /** Maximum queued messages per actor; further ones are rejected with TOO_MANY_REQUESTS. */
   readonly mailbox: number;
@@ -143,6 +151,7 @@ export interface ActorDefinition {
    * the new status in its object. If absent, users cannot write the status.
    */
   readonly checkStatus?: (before: KubeObject, after: KubeObject) => void;
+  readonly subresources?: ReadonlyMap<string, Subresource>;
   readonly checkLimits?: CheckLimits;
   /** Admission plugins, for writes of this kind or of any other. */
   readonly plugins?: readonly AdmissionPlugin[];

@@ -67,7 +67,8 @@ export async function foundPod(node: NodeScope, all: Remembered, uid: string): P
       const statuses = seen.filter((run) => run !== undefined);
       if (statuses.length === 0) return;
       const strikes = Number(runs.at(-1)!.annotations[ANNOTATION.strikes] ?? 0);
-      containers.set(name, { runs: statuses, strikes: Number.isInteger(strikes) ? strikes : 0 });
+      const image = runs.at(-1)!.annotations[ANNOTATION.image];
+      containers.set(name, { runs: statuses, image, strikes: Number.isInteger(strikes) ? strikes : 0 });
     }),
   );
   return {

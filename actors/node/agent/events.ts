@@ -15,7 +15,7 @@ import {
   Run,
   Stop,
 } from '../protocol.ts';
-import { containersOf } from './pod/containers.ts';
+import { allContainersOf } from './pod/containers.ts';
 import { isUid } from './pod/kept.ts';
 
 function read<A>(codec: t.Type<A, unknown, unknown>, value: unknown): A {
@@ -78,7 +78,7 @@ export function readRun(
       throw new TroupeError('BAD_REQUEST', 'metadata.name: must be a DNS name');
     }
   }
-  const containers = containersOf(pod.spec);
+  const containers = allContainersOf(pod.spec);
   if (containers.length === 0 || !containers.every(({ name }) => /^[a-z0-9-]+$/.test(name))) {
     throw new TroupeError('BAD_REQUEST', 'spec.containers: must list containers whose names are DNS labels');
   }

@@ -3,7 +3,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { LogsRequest } from '../protocol.ts';
 import { logPathOf } from './container/config.ts';
 import type { Observation } from './container/run.ts';
-import { containersOf } from './pod/containers.ts';
+import { allContainersOf } from './pod/containers.ts';
 import { logFolderOf } from './pod/sandbox.ts';
 import type { PodWorker } from './pod/worker.ts';
 
@@ -24,7 +24,7 @@ export function logSource(worker: PodWorker, request: LogsRequest): LogSource {
     const names = spec.containers.map(({ name }) => name).join(' ');
     throw bad(`a container name must be specified for pod ${podName}, choose one of: [${names}]`);
   }
-  if (!containersOf(spec).some(({ name }) => name === container)) {
+  if (!allContainersOf(spec).some(({ name }) => name === container)) {
     throw bad(`container ${container} is not valid for pod ${podName}`);
   }
   const run = request.previous ? previousRun(worker, container) : currentRun(worker, container);

@@ -75,6 +75,7 @@ export class Roster {
     const uid = pod.metadata.uid!;
     const before = this.checkFence(uid, fence);
     const known = this.entries.get(uid);
+    if (known) await this.update(known, pod);
     if (known) return this.runAgain(known, fence);
     if (before?.isGone && fence <= before.fence) return { accepted: false, gone: true };
     const reasons = this.promises.commit(uid, requestsOf(pod), besideOf(pod));
@@ -164,6 +165,11 @@ export class Roster {
     if (this.entries.size > 0) await empty;
     this.isQuiet = false;
     this.onEmpty = undefined;
+  }
+
+  /** Applies a newer spec once it is on disk. */
+  private async update({ worker }: Entry, pod: Pod): Promise<void> {
+    if ((pod.metadata.generation ?? 0) > (worker.pod.metadata.generation ?? 0)) await worker.update(pod);
   }
 
   private runAgain(entry: Entry, fence: number): Accepted {

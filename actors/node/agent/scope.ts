@@ -90,6 +90,7 @@ export const LABEL = {
 
 export const ANNOTATION = {
   fence: 'troupe.dev/fence',
+  image: 'troupe.dev/image',
   messagePolicy: 'io.kubernetes.container.terminationMessagePolicy',
   restartCount: 'io.kubernetes.container.restartCount',
   strikes: 'troupe.dev/restart-strikes',

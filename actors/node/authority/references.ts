@@ -17,7 +17,11 @@ export function referencedKeys(pod: KubeObject): ReadonlySet<string> {
   };
   const spec = (pod.spec ?? {}) as Partial<PodSpec>;
   for (const { name } of spec.imagePullSecrets ?? []) add('secrets', name);
-  for (const { env = [], envFrom = [] } of [...(spec.initContainers ?? []), ...(spec.containers ?? [])]) {
+  for (const { env = [], envFrom = [] } of [
+    ...(spec.initContainers ?? []),
+    ...(spec.containers ?? []),
+    ...(spec.ephemeralContainers ?? []),
+  ]) {
     for (const { valueFrom } of env) {
       add('configmaps', valueFrom?.configMapKeyRef?.name);
       add('secrets', valueFrom?.secretKeyRef?.name);

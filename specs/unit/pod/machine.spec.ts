@@ -17,6 +17,7 @@ const report = (phase: string, counter: number, gone = false) => ({
 
 const WAYS: Record<string, object[]> = {
   placing: [],
+  held: [{ type: 'pod.held', at: 1 }],
   unschedulable: [{ type: 'pod.unplaced', message: 'full', at: 1 }],
   bound: [{ type: 'pod.granted', node: 'n1', at: 1 }],
   running: [{ type: 'pod.granted', node: 'n1', at: 1 }, report('Running', 1)],
@@ -33,7 +34,8 @@ const WAYS: Record<string, object[]> = {
 };
 
 function walk(events: object[]): Step {
-  let state: Step = stepper.start({ object } as never);
+  const spec = events === WAYS.held ? { schedulerName: 'other' } : object.spec;
+  let state: Step = stepper.start({ object: { ...object, spec } } as never);
   for (const event of events) state = stepper.step(state, event as never);
   return state;
 }

@@ -19,6 +19,8 @@ export interface RunOf {
   /** Whom the image runs as, where that matters. */
   readonly image?: ImageUser;
   readonly env: Environment;
+  /** The container whose PID namespace an ephemeral container joins. */
+  readonly pidTarget?: string;
 }
 
 export function containerConfig(
@@ -40,6 +42,7 @@ export function containerConfig(
     labels: { ...podLabels(scope, pod), [LABEL.container]: container.name },
     annotations: {
       [ANNOTATION.fence]: String(run.fence),
+      [ANNOTATION.image]: container.image ?? '',
       [ANNOTATION.restartCount]: String(run.attempt),
       [ANNOTATION.strikes]: String(run.strikes),
       [ANNOTATION.messagePolicy]: container.terminationMessagePolicy ?? 'File',
@@ -48,7 +51,7 @@ export function containerConfig(
     stdin: container.stdin,
     stdinOnce: container.stdinOnce,
     tty: container.tty,
-    namespaces: namespacesOf(pod),
+    namespaces: run.pidTarget ? { ...namespacesOf(pod), pidTarget: run.pidTarget } : namespacesOf(pod),
     resources: containerBounds(container, oomScoreAdjustOf(pod.spec!, container, scope.capacity.memoryBytes)),
     security: securityOf(scope, pod, container, run.image),
   };

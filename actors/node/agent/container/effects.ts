@@ -1,5 +1,6 @@
 // Performs what a container's machine asks for, against the runtime. Decides nothing; each is safe to repeat, since
 // name and attempt identify a run: what is there already is taken as made.
+
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
@@ -13,6 +14,7 @@ import {
   type SandboxConfig,
 } from '../../drivers/runtime/port.ts';
 import { ensureImage, imageOf } from '../images/ensure.ts';
+import { ephemeralOf } from '../pod/containers.ts';
 import type { PodPlace } from '../pod/downward.ts';
 import type { Watched } from '../probes/probes.ts';
 import type { RememberedReferences } from '../references/remembered.ts';
@@ -41,6 +43,8 @@ export interface ContainerScope {
   madeAs(id: string): void;
   /** Ids of earlier runs that are no longer needed. */
   outdated(): readonly string[];
+  /** The ID of another container of the pod, while it runs. */
+  runningId(name: string): string | undefined;
   ended(ok: boolean): void;
   /** Resolves when the pod's NetworkPolicies are enforced. */
   protect(): Promise<void> | undefined;
@@ -117,7 +121,13 @@ async function createContainer(scope: ContainerScope, run: Creation): Promise<Co
     const image = needsImageUser(pod, container) ? await imageOf(scope) : undefined;
     checkNotRoot(pod, container, image);
     await checkSeccompProfile(node.files, pod, container);
-    const config = containerConfig(node, pod, container, { ...run, fence: scope.fence, image, env });
+    const config = containerConfig(node, pod, container, {
+      ...run,
+      fence: scope.fence,
+      image,
+      env,
+      pidTarget: pidTargetOf(scope),
+    });
     const protecting = scope.protect();
     if (protecting) await protecting;
     await scope.folder();
@@ -137,6 +147,14 @@ async function createContainer(scope: ContainerScope, run: Creation): Promise<Co
     note('Warning', 'Failed', `Error: ${message}`);
     return { type: 'container.refused', reason, message, permanent: false };
   }
+}
+
+function pidTargetOf({ pod, container, runningId }: ContainerScope): string | undefined {
+  const target = ephemeralOf(pod, container.name)?.targetContainerName;
+  if (!target || pod.spec!.hostPID || pod.spec!.shareProcessNamespace) return undefined;
+  const id = runningId(target);
+  if (id === undefined) throw new ConfigProblem(`target container "${target}" is not running`);
+  return id;
 }
 
 /** Errors: a ConfigProblem in kubelet's words when nobody has told yet which Services there are. */

@@ -33,6 +33,7 @@ export const containerMachine = containerSetup.createMachine({
     ...FRESH,
   },
   initial: 'idle',
+  on: { 'image.changed': { actions: 'keepImageName' } },
   states: {
     idle: {
       on: {
@@ -77,7 +78,10 @@ export const containerMachine = containerSetup.createMachine({
         },
         pullRetry: 'pulling',
       },
-      on: { 'container.stop': { target: 'terminated', actions: 'keepStop' } },
+      on: {
+        'container.outdated': 'pulling',
+        'container.stop': { target: 'terminated', actions: 'keepStop' },
+      },
     },
     // Nothing will change unless the pod does.
     refused: {
@@ -164,6 +168,10 @@ export const containerMachine = containerSetup.createMachine({
       on: {
         'container.exited': 'inspecting',
         'container.stop': STOP,
+        'container.outdated': [
+          { guard: 'hasPreStop', target: 'preStopping', actions: 'outdate' },
+          { target: 'stopping', actions: 'outdate' },
+        ],
         'probe.turned': [
           { guard: 'isReadiness', target: 'running', reenter: true, actions: 'keepReady' },
           { guard: 'isStartup', target: 'running', reenter: true, actions: 'keepStarted' },
@@ -215,7 +223,10 @@ export const containerMachine = containerSetup.createMachine({
         notice: { guard: 'isNoticed', actions: 'showCrashBackOff' },
         crashRetry: { target: 'pulling', actions: 'again' },
       },
-      on: { 'container.stop': { target: 'terminated', actions: 'keepStop' } },
+      on: {
+        'container.outdated': { target: 'pulling', actions: 'again' },
+        'container.stop': { target: 'terminated', actions: 'keepStop' },
+      },
     },
     preStopping: {
       entry: [

@@ -86,6 +86,8 @@ export interface ContainerContext {
   readonly isStopAsked: boolean;
   /** It is ended because it is not well, and started anew unless it never restarts. */
   readonly isUnwell: boolean;
+  /** It is stopped for a new image, and restarts whatever its policy. */
+  readonly isOutdated?: boolean;
   readonly exitHeard: boolean;
   readonly restartDelayMs: number;
 }
@@ -107,6 +109,8 @@ export type ContainerEvent =
       health?: Health;
       at: number;
     }
+  | { type: 'image.changed'; image: string }
+  | { type: 'container.outdated'; at: number }
   | { type: 'image.ready'; imageRef: string }
   | { type: 'image.failed'; reason: string; message: string }
   | { type: 'container.created'; observation: Observation }
@@ -144,12 +148,12 @@ export function secondsLeft(by: number, at: number, most = Number.POSITIVE_INFIN
   return Math.min(most, Math.max(0, Math.ceil((by - at) / 1_000)));
 }
 
-export function wantsRestart({ settings, current, isUnwell }: ContainerContext): boolean {
+export function wantsRestart({ settings, current, isUnwell, isOutdated }: ContainerContext): boolean {
   const exitCode = current?.exitCode ?? 0;
   const ruled = settings.restartRules.some(
     ({ operator, values }) => values.includes(exitCode) === (operator === 'In'),
   );
-  if (ruled) return true;
+  if (ruled || isOutdated) return true;
   if (settings.restartPolicy === 'Never') return false;
   if (isUnwell) return true;
   if (settings.restartPolicy === 'Always' && !settings.init) return true;

@@ -20,7 +20,7 @@ import {
 
 /** What every run begins with. */
 export const FRESH = { isHooked: false, isStarted: false, isReady: false, isAdopted: false } as const;
-const ENDING = { endBy: undefined, graceSeconds: undefined, isUnwell: false } as const;
+const ENDING = { endBy: undefined, graceSeconds: undefined, isUnwell: false, isOutdated: undefined } as const;
 const stopOf = (event: ContainerEvent) => event as Of<'container.stop'>;
 
 export interface Creation {
@@ -133,6 +133,17 @@ export const containerSetup = setup({
     keepIllness: assign(({ event }) => {
       const { graceSeconds, at } = event as Of<'probe.turned'>;
       return { isUnwell: true, graceSeconds, endBy: at + graceSeconds * 1_000 };
+    }),
+    keepImageName: assign(({ context, event }) => ({
+      settings: { ...context.settings, image: (event as Of<'image.changed'>).image },
+      pulls: 0,
+      strikes: 0,
+    })),
+    outdate: enqueueActions(({ context, event, enqueue }) => {
+      const { name, graceSeconds } = context.settings;
+      const endBy = (event as Of<'container.outdated'>).at + graceSeconds * 1_000;
+      enqueue.assign({ isOutdated: true, graceSeconds, endBy });
+      enqueue(killing(`Container ${name} definition changed, will be restarted`) as never);
     }),
     keepStarted: assign({ isStarted: true }),
     keepReady: assign({ isReady: ({ event }) => (event as Of<'probe.turned'>).ok }),

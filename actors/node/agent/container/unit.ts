@@ -6,7 +6,7 @@ import { BACK_OFF_ANNOTATIONS, backOffSeconds } from '../../../../schemas/pod/li
 import { Cell } from '../../../kernel/activation/cell.ts';
 import type { Effect, State } from '../../../kernel/activation/step.ts';
 import { isSidecar } from '../../../pod/amounts.ts';
-import { isInit } from '../pod/containers.ts';
+import { ephemeralOf, isInit } from '../pod/containers.ts';
 import { Probes } from '../probes/probes.ts';
 import { containerStepper, type NodeScope } from '../scope.ts';
 import { type ContainerScope, performContainer } from './effects.ts';
@@ -23,7 +23,10 @@ import {
 } from './run.ts';
 import { isRunning } from './status.ts';
 
-type Own = Pick<ContainerScope, 'container' | 'madeAs' | 'outdated' | 'watch' | 'unwatch' | 'hook'>;
+type Own = Pick<ContainerScope, 'madeAs' | 'outdated' | 'watch' | 'unwatch' | 'hook'> & {
+  /** The spec that the current run was pulled for. */
+  container: Container;
+};
 
 /** What a container is given by its pod; the rest of its scope is its own. */
 export type UnitScope = Omit<ContainerScope, keyof Own>;
@@ -45,12 +48,13 @@ export interface UnitOptions {
 
 export class ContainerUnit {
   readonly name: string;
-  readonly spec: Container;
+  spec: Container;
   private readonly cell: Cell<ContainerContext>;
   private readonly probes: Probes;
   private readonly options: UnitOptions;
   private readonly ownHook: ContainerScope['hook'];
   private readonly hooks = new Map<string, Promise<string | undefined>>();
+  private readonly own: Own;
   private runs: string[] = [];
 
   constructor(options: UnitOptions) {
@@ -74,14 +78,35 @@ export class ContainerUnit {
       unwatch: () => this.probes.stop(),
       hook: this.ownHook,
     };
+    this.own = own;
     this.cell = new Cell<ContainerContext>({
       stepper: containerStepper,
       context: { settings, restarts, last },
       clock: node.clock,
       trace: node.trace,
-      perform: (effect) => this.perform(effect, Object.assign({}, options.scope(), own)),
-      onChange: () => options.onChange(),
+      perform: (effect) => {
+        if (effect.type === 'ensureImage') own.container = this.spec;
+        return this.perform(effect, Object.assign({}, options.scope(), own));
+      },
+      onChange: () => {
+        options.onChange();
+        this.checkImage();
+      },
     });
+  }
+
+  /** A new image restarts the container, or ends its back-off. */
+  update(spec: Container): void {
+    this.spec = spec;
+    const { image = '' } = spec;
+    if (image !== this.state.context.settings.image) this.send({ type: 'image.changed', image });
+  }
+
+  /** Repeated after each step, until the machine is in a state that can act on it. */
+  private checkImage(): void {
+    if (this.cell && this.own.container.image !== this.spec.image) {
+      this.send({ type: 'container.outdated', at: this.options.node.clock.now() });
+    }
   }
 
   get state(): State<ContainerContext> {
@@ -155,7 +180,9 @@ export function settingsOf(node: NodeScope, pod: Pod, container: Container): Con
     name: container.name,
     image: container.image ?? '',
     init: isInit(pod, container.name) && !isSidecar(container),
-    restartPolicy: (container.restartPolicy as 'Always' | undefined) ?? spec?.restartPolicy ?? 'Always',
+    restartPolicy: ephemeralOf(pod, container.name)
+      ? 'Never'
+      : ((container.restartPolicy as 'Always' | undefined) ?? spec?.restartPolicy ?? 'Always'),
     restartRules: rulesOf(container),
     graceSeconds: spec?.terminationGracePeriodSeconds ?? 30,
     hasPostStart: lifecycle?.postStart !== undefined,

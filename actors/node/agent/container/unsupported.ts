@@ -3,12 +3,12 @@
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
-import { isInit } from '../pod/containers.ts';
+import { fieldPathOf } from '../pod/containers.ts';
 import { unprovided } from '../volumes/sources.ts';
 
 type Asked = readonly (readonly [field: string, asks: boolean])[];
 
-const filled = (value: readonly unknown[] | undefined) => (value?.length ?? 0) > 0;
+const filled = (value: object | undefined) => value !== undefined && Object.values(value).some(Boolean);
 
 /** The first field of the pod that cannot be honoured for this container, or undefined. */
 export function unsupportedField(pod: Pod, container: Container): string | undefined {
@@ -23,7 +23,6 @@ function ofPod(pod: Pod): Asked {
   const spec = pod.spec!;
   return [
     ...(spec.volumes ?? []).map(volumeAsked),
-    ['spec.ephemeralContainers', filled(spec.ephemeralContainers)],
     ['spec.resourceClaims', filled(spec.resourceClaims)],
     ['spec.hostUsers', spec.hostUsers === false],
     ['spec.hostnameOverride', spec.hostnameOverride !== undefined],
@@ -32,9 +31,8 @@ function ofPod(pod: Pod): Asked {
       'spec.securityContext.supplementalGroupsPolicy',
       spec.securityContext?.supplementalGroupsPolicy === 'Strict',
     ],
-    ['spec.securityContext.seLinuxOptions', spec.securityContext?.seLinuxOptions !== undefined],
-    ['spec.securityContext.appArmorProfile', spec.securityContext?.appArmorProfile !== undefined],
-    ['spec.securityContext.windowsOptions', spec.securityContext?.windowsOptions !== undefined],
+    ['spec.securityContext.seLinuxOptions', filled(spec.securityContext?.seLinuxOptions)],
+    ['spec.securityContext.windowsOptions', filled(spec.securityContext?.windowsOptions)],
   ];
 }
 
@@ -44,8 +42,7 @@ function volumeAsked(volume: Volume): Asked[number] {
 }
 
 function ofContainer(pod: Pod, container: Container): Asked {
-  const init = isInit(pod, container.name);
-  const at = `spec.${init ? 'initContainers' : 'containers'}{${container.name}}`;
+  const at = fieldPathOf(pod, container.name);
   const security = container.securityContext;
   return [
     [`${at}.env.valueFrom.fileKeyRef`, (container.env ?? []).some(({ valueFrom }) => valueFrom?.fileKeyRef)],
@@ -56,9 +53,8 @@ function ofContainer(pod: Pod, container: Container): Asked {
     [`${at}.lifecycle.stopSignal`, container.lifecycle?.stopSignal !== undefined],
     [`${at}.restartPolicyRules`, restartsAll(container)],
     [`${at}.resources.claims`, filled(container.resources?.claims)],
-    [`${at}.securityContext.seLinuxOptions`, security?.seLinuxOptions !== undefined],
-    [`${at}.securityContext.appArmorProfile`, security?.appArmorProfile !== undefined],
-    [`${at}.securityContext.windowsOptions`, security?.windowsOptions !== undefined],
+    [`${at}.securityContext.seLinuxOptions`, filled(security?.seLinuxOptions)],
+    [`${at}.securityContext.windowsOptions`, filled(security?.windowsOptions)],
     [`${at}.securityContext.procMount`, security?.procMount === 'Unmasked'],
   ];
 }

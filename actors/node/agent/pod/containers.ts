@@ -1,6 +1,6 @@
 // Which containers a pod has, and what each is in it. Pure.
 
-import type { Container } from '../../../../schemas/pod/container.ts';
+import type { Container, EphemeralContainer } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import type { State } from '../../../kernel/activation/step.ts';
@@ -8,13 +8,30 @@ import { isSidecar } from '../../../pod/amounts.ts';
 import type { ContainerContext, Observation } from '../container/run.ts';
 import type { PodSettings } from './events.ts';
 
-/** All of them, in the order in which they start. */
+/** Init and regular containers, in the order in which they start. */
 export function containersOf(spec: Partial<PodSpec> | undefined): readonly Container[] {
   return [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
 }
 
+/** Including ephemeral containers, which count for neither resources nor the pod's phase. */
+export function allContainersOf(spec: Partial<PodSpec> | undefined): readonly Container[] {
+  return spec?.ephemeralContainers
+    ? [...containersOf(spec), ...spec.ephemeralContainers]
+    : containersOf(spec);
+}
+
+export function ephemeralOf({ spec }: Pod, name: string | undefined): EphemeralContainer | undefined {
+  return spec?.ephemeralContainers?.find((container) => container.name === name);
+}
+
+/** As in an Event: `spec.containers{web}`. */
+export function fieldPathOf(pod: Pod, name: string): string {
+  if (ephemeralOf(pod, name)) return `spec.ephemeralContainers{${name}}`;
+  return `spec.${isInit(pod, name) ? 'initContainers' : 'containers'}{${name}}`;
+}
+
 export function containerOf({ spec }: Pod, name: string): Container {
-  return containersOf(spec).find((container) => container.name === name)!;
+  return allContainersOf(spec).find((container) => container.name === name)!;
 }
 
 export function isInit({ spec }: Pod, name: string | undefined): boolean {

@@ -122,7 +122,7 @@ async function deadline(worker: PodWorker): Promise<PodEvent | undefined> {
   if (seconds === undefined) return undefined;
   const leftMs = leftOf(seconds * 1_000, worker.kept.startedAt, worker.node.clock.now());
   await worker.node.clock.sleep(leftMs, worker.signal);
-  if (worker.signal.aborted) return undefined;
+  if (worker.signal.aborted || seconds !== worker.pod.spec?.activeDeadlineSeconds) return undefined;
   const message = 'Pod was active on the node longer than the specified deadline';
   worker.note('Normal', 'DeadlineExceeded', message);
   const failure = { reason: 'DeadlineExceeded', message };

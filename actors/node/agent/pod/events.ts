@@ -54,6 +54,8 @@ export type PodEvent =
       mustReplace: boolean;
       isInitialized: boolean;
     }
+  | { type: 'pod.updated' }
+  | { type: 'deadline.changed' }
   | { type: 'volumes.ready' }
   | { type: 'volumes.failed' }
   | { type: 'volumes.changed' }

@@ -6,6 +6,8 @@ import type { SandboxFound } from './events.ts';
 export interface FoundContainer {
   readonly runs: readonly Observation[];
   readonly strikes: number;
+  /** The image that the spec named for its last run. */
+  readonly image?: string;
 }
 
 export interface FoundPod {

@@ -124,6 +124,7 @@ export const podMachine = setup({
     at: 0,
   },
   initial: 'idle',
+  on: { 'deadline.changed': { actions: 'watchDeadline' } },
   states: {
     idle: {
       on: {
@@ -203,6 +204,7 @@ export const podMachine = setup({
     initialising: {
       entry: { type: 'startContainers', params: ({ context }) => ({ names: context.live }) },
       on: {
+        'pod.updated': { target: 'initialising', reenter: true },
         'container.started': { guard: 'isNextSidecar', target: 'next', actions: 'keepInitStarted' },
         'container.ended': [
           { guard: 'endedWell', target: 'next', actions: 'keepInitDone' },
@@ -224,6 +226,7 @@ export const podMachine = setup({
         params: ({ context: { settings } }) => ({ names: [...settings.init, ...settings.main] }),
       },
       on: {
+        'pod.updated': { target: 'running', reenter: true },
         'container.ended': [
           { guard: 'isLast', target: 'stopping', actions: ['keepEnded', 'keepEnd'] },
           { actions: 'keepEnded' },

@@ -8,7 +8,7 @@ import type {
   SeccompProfile,
 } from '../../drivers/runtime/port.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
-import { containersOf } from './containers.ts';
+import { allContainersOf } from './containers.ts';
 import { dnsOf } from './dns.ts';
 import { kernelHostname } from './hostname.ts';
 import { sysctlsOf } from './sysctls.ts';
@@ -64,7 +64,7 @@ export function sandboxConfig(scope: NodeScope, pod: Pod, attempt: number, fence
     cgroupParent: cgroupOf(scope, metadata.uid!),
     namespaces: namespacesOf(pod),
     sysctls: sysctlsOf(spec),
-    privileged: containersOf(spec).some((container) => container.securityContext?.privileged === true),
+    privileged: allContainersOf(spec).some((container) => container.securityContext?.privileged === true),
     runAsUser: security?.runAsUser,
     // A runtime refuses a group without a user.
     runAsGroup: security?.runAsUser === undefined ? undefined : security.runAsGroup,

@@ -54,6 +54,11 @@ export function podStatusOf(view: PodView): PodStatus {
     startTime: timestamp(view.startedAt),
     ...(hasInit ? { initContainerStatuses: before } : {}),
     containerStatuses: main,
+    ...(spec.ephemeralContainers && {
+      ephemeralContainerStatuses: statusesOf(view, spec.ephemeralContainers, 'ContainerCreating').map(
+        (status) => ({ ...status, ready: false }),
+      ),
+    }),
     qosClass: qosClassOf(spec),
     ...failure,
   };

@@ -7,7 +7,7 @@ import { seen } from '../container/effects.ts';
 import { type ContainerContext, type Health, type Observation, secondsLeft } from '../container/run.ts';
 import { ContainerUnit, settingsOf, type UnitScope } from '../container/unit.ts';
 import type { NodeScope } from '../scope.ts';
-import { containerOf, isInit, notStartedYet } from './containers.ts';
+import { containerOf, ephemeralOf, isInit, notStartedYet } from './containers.ts';
 import type { FoundContainer } from './found.ts';
 import type { KeptPod } from './kept.ts';
 
@@ -60,7 +60,13 @@ export class PodUnits {
   /** What users are shown of each; one whose sandbox is being replaced keeps its count. */
   states(): Map<string, State<ContainerContext>> {
     const states = new Map<string, State<ContainerContext>>();
-    for (const [name, before] of this.before) states.set(name, notStartedYet(before));
+    for (const [name, before] of this.before) {
+      const ended = {
+        value: 'terminated',
+        context: { restarts: 0, current: before.last, imageRef: '' } as ContainerContext,
+      };
+      states.set(name, before.last && ephemeralOf(this.home.kept.pod, name) ? ended : notStartedYet(before));
+    }
     for (const { name, state } of this.units.values()) states.set(name, state);
     return states;
   }
@@ -87,10 +93,20 @@ export class PodUnits {
       this.home.ended(name, !over);
       return;
     }
-    const unit = this.make(containerOf(kept.pod, name));
+    const spec = containerOf(kept.pod, name);
+    // The agent may have stopped between storing a new image and restarting the container.
+    const unit = this.make(found?.image ? { ...spec, image: found.image } : spec);
+    unit.update(spec);
     this.units.set(name, unit);
     if (found) this.adopt(unit, found);
     else unit.send({ type: 'container.start' });
+  }
+
+  /** An ephemeral container runs once, even if the sandbox is replaced. */
+  startEphemeral(): void {
+    for (const { name } of this.home.kept.pod.spec!.ephemeralContainers ?? []) {
+      if (!this.before.get(name)?.last) this.start(name);
+    }
   }
 
   /** `by`: epoch milliseconds by which they must have ended. */

@@ -1,5 +1,6 @@
 // One pod on this node: its machine in a cell, a cell for each of its containers, and what they share. It passes
 // events between them and says when something changed; it decides nothing.
+
 import { sharedEnding } from '../../../../messaging/ending.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
@@ -11,8 +12,10 @@ import type { Health } from '../container/run.ts';
 import type { ContainerUnit, UnitScope } from '../container/unit.ts';
 import { RememberedReferences } from '../references/remembered.ts';
 import { type NodeScope, podStepper } from '../scope.ts';
+import { liveId } from '../streams/targets.ts';
 import type { PodVolumes } from '../volumes/pod-volumes.ts';
-import { containerOf, isInit, podSettings } from './containers.ts';
+import { mountedVolumes } from '../volumes/sources.ts';
+import { containerOf, ephemeralOf, fieldPathOf, podSettings } from './containers.ts';
 import { placeOf } from './downward.ts';
 import { performPod } from './effects.ts';
 import type { PodContext, PodEvent } from './events.ts';
@@ -102,6 +105,19 @@ export class PodWorker implements UnitsHome {
     this.cell.send({ type: 'pod.run' });
   }
 
+  /** Applies the fields that can change in a running pod: images, the deadline and ephemeral containers. */
+  async update(pod: Pod): Promise<void> {
+    const before = this.pod;
+    await this.keep({ pod });
+    if (this.hasLeft) return;
+    this.config = undefined;
+    if (mountedVolumes(pod).length > mountedVolumes(before).length) this.volumes.invalidate();
+    for (const unit of this.containers) unit.update(containerOf(pod, unit.name));
+    if (pod.spec!.activeDeadlineSeconds !== before.spec!.activeDeadlineSeconds)
+      this.send({ type: 'deadline.changed' });
+    this.send({ type: 'pod.updated' });
+  }
+
   /** Goes on with what the runtime remembers of this pod. */
   adopt(found: FoundPod): void {
     this.units.remember(found.containers, found.earlier);
@@ -157,11 +173,12 @@ export class PodWorker implements UnitsHome {
 
   startContainers(names: readonly string[]): void {
     for (const name of names) this.units.start(name);
+    this.units.startEphemeral();
   }
 
   stopContainers(names: readonly string[], by: number, later: readonly string[]): void {
     this.units.prepareStop(later, by);
-    this.units.stop(names, by);
+    this.units.stop([...names, ...(this.pod.spec!.ephemeralContainers ?? []).map(({ name }) => name)], by);
   }
 
   /** The sandbox is replaced. */
@@ -206,8 +223,7 @@ export class PodWorker implements UnitsHome {
 
   note(type: 'Normal' | 'Warning', reason: string, message: string, container?: string): void {
     const { name, namespace = 'default', uid = '' } = this.pod.metadata;
-    const list = isInit(this.pod, container) ? 'initContainers' : 'containers';
-    const fieldPath = container === undefined ? {} : { fieldPath: `spec.${list}{${container}}` };
+    const fieldPath = container === undefined ? {} : { fieldPath: fieldPathOf(this.pod, container) };
     this.node.note(
       { kind: 'Pod', apiVersion: 'v1', namespace, name, uid, ...fieldPath },
       { type, reason, message },
@@ -241,6 +257,7 @@ export class PodWorker implements UnitsHome {
   }
 
   ended(name: string, ok: boolean): void {
+    if (ephemeralOf(this.pod, name)) return;
     this.cell.send({ type: 'container.ended', name, ok, at: this.node.clock.now() });
   }
 
@@ -259,6 +276,7 @@ export class PodWorker implements UnitsHome {
       sandbox: this.sandboxConfig(attempt),
       place: placeOf(this.node, this.pod, sandbox?.ips ?? []),
       references: this.references,
+      runningId: (other: string) => liveId(this, other),
       address: (pod.spec?.hostNetwork ? undefined : sandbox?.ips[0]) ?? node.hostIP,
       note: (type: 'Normal' | 'Warning', reason: string, message: string) =>
         this.note(type, reason, message, name),

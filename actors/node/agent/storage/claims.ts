@@ -10,7 +10,7 @@ import { deferredExpansionBytes } from '../../../volume/persistent/object.ts';
 import { claimNameOf } from '../../../volume/uses.ts';
 import type { MachineVolume, VolumeUse } from '../../drivers/storage/port.ts';
 import { VolumeProblem } from '../../drivers/volumes/port.ts';
-import { containersOf } from '../pod/containers.ts';
+import { allContainersOf } from '../pod/containers.ts';
 
 /** Each pod has a folder of its own. */
 const FOLDER = 'claims';
@@ -80,7 +80,7 @@ export function ownVolumeOf(pod: Pod, { name, nfs, csi }: Volume): MachineVolume
 
 /** A device cannot be mounted, and files are no device. Errors: VolumeProblem. */
 export function checkMode({ spec }: Pod, { name }: Volume, { isBlock }: MachineVolume): void {
-  const containers = containersOf(spec);
+  const containers = allContainersOf(spec);
   const isMounted = containers.some(({ volumeMounts = [] }) => volumeMounts.some((one) => one.name === name));
   const isDevice = containers.some(({ volumeDevices = [] }) =>
     volumeDevices.some((one) => one.name === name),

@@ -28,7 +28,7 @@ export function runningId(worker: PodWorker, container: string): string {
   return id;
 }
 
-function liveId(worker: PodWorker, container: string): string | undefined {
+export function liveId(worker: PodWorker, container: string): string | undefined {
   const current = worker.unit(container)?.state.context.current;
   return current?.state === 'running' && isHere(worker) ? current.id : undefined;
 }

@@ -91,6 +91,11 @@ export class PodVolumes {
     return this.preparing;
   }
 
+  /** A new ephemeral container mounts a volume that no other container did. */
+  invalidate(): void {
+    this.isPrepared = false;
+  }
+
   /** Goes on with volumes that a former agent made, in its own time. */
   async resume(): Promise<void> {
     const { node, signal } = this.options;

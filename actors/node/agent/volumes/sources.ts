@@ -4,7 +4,7 @@ import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
 import { claimNameOf } from '../../../volume/uses.ts';
 import { IN_MEMORY } from '../../drivers/volumes/port.ts';
-import { containersOf } from '../pod/containers.ts';
+import { allContainersOf } from '../pod/containers.ts';
 import type { Reference } from '../references/port.ts';
 import { claimPath } from '../storage/claims.ts';
 
@@ -34,7 +34,7 @@ export const POD_FOLDERS: readonly string[] = [FOLDER, IN_MEMORY];
 /** Volumes that a container uses; the others are never looked at, as in Kubernetes. */
 export function mountedVolumes(pod: Pod): readonly Volume[] {
   const used = new Set(
-    containersOf(pod.spec).flatMap(({ volumeMounts = [], volumeDevices = [] }) =>
+    allContainersOf(pod.spec).flatMap(({ volumeMounts = [], volumeDevices = [] }) =>
       [...volumeMounts, ...volumeDevices].map(({ name }) => name),
     ),
   );

@@ -122,6 +122,10 @@ function securityToWire(security: ContainerSecurity, namespaces: NamespaceModes 
     maskedPaths: security.maskedPaths ?? [],
     readonlyPaths: security.readonlyPaths ?? [],
     seccomp: seccompToWire(security.seccomp, security.privileged),
+    apparmor: security.appArmor && {
+      profileType: security.appArmor.type,
+      localhostRef: security.appArmor.localhostProfile ?? '',
+    },
   };
 }
 
@@ -129,7 +133,8 @@ function securityToWire(security: ContainerSecurity, namespaces: NamespaceModes 
 function namespacesToWire(modes: NamespaceModes = {}): Wire {
   return {
     network: NETWORK_MODE[modes.network ?? 'pod'],
-    pid: PID_MODE[modes.pid ?? 'container'],
+    pid: modes.pidTarget ? 'TARGET' : PID_MODE[modes.pid ?? 'container'],
+    targetId: modes.pidTarget,
     ipc: NETWORK_MODE[modes.ipc ?? 'pod'],
   };
 }

@@ -32,6 +32,8 @@ export interface NamespaceModes {
   readonly network?: 'pod' | 'node';
   /** `pod`: shareProcessNamespace. `node`: hostPID. */
   readonly pid?: 'container' | 'pod' | 'node';
+  /** The ID of a running container whose PID namespace is joined instead. */
+  readonly pidTarget?: string;
   readonly ipc?: 'pod' | 'node';
 }
 
@@ -139,6 +141,8 @@ export interface ContainerSecurity {
   readonly readonlyPaths?: readonly string[];
   /** Default: RuntimeDefault, or Unconfined when privileged. */
   readonly seccomp?: SeccompProfile;
+  /** Default: RuntimeDefault if the machine has AppArmor. If it has not, the runtime accepts only Unconfined. */
+  readonly appArmor?: { readonly type: SeccompProfile['type']; readonly localhostProfile?: string };
 }
 
 export interface ContainerConfig {

@@ -1,0 +1,43 @@
+// The subresources that change a pod's spec: `binding` and `ephemeralcontainers`.
+import type { Client } from '../../messaging/client/index.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import type { ValueAnswer } from '../answers.ts';
+import type { GatewayLimits } from '../limits.ts';
+import type { Asked } from '../request.ts';
+import { patchObject } from './patch.ts';
+import { getObject } from './read.ts';
+import type { Target } from './target.ts';
+import { writeOptions, written } from './write.ts';
+
+export const POD_PARTS: readonly string[] = ['binding', 'ephemeralcontainers'];
+
+export async function answerPodPart(
+  client: Client,
+  asked: Asked,
+  target: Target,
+  limits: GatewayLimits,
+): Promise<ValueAnswer> {
+  const { id, part } = target;
+  const write = (body: unknown) =>
+    client.door.ask('patch', id, { body, options: { ...writeOptions(asked.query), subresource: part } });
+  switch (`${asked.method} ${part}`) {
+    case 'POST binding':
+      await write(await asked.body());
+      return {
+        status: 201,
+        value: { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success', code: 201 },
+      };
+    case 'GET ephemeralcontainers':
+      return getObject(client, asked, target);
+    case 'PATCH ephemeralcontainers':
+      return patchObject(client, asked, target, limits);
+    case 'PUT ephemeralcontainers': {
+      const { metadata, spec } = ((await asked.body()) ?? {}) as Partial<Pod>;
+      const ephemeralContainers = spec?.ephemeralContainers ?? null;
+      return written(asked, target, await write({ metadata, spec: { ephemeralContainers } }));
+    }
+    default:
+      throw new TroupeError('UNSUPPORTED', `${asked.method} is not supported on pods/${part}`);
+  }
+}
