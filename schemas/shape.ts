@@ -3,6 +3,7 @@
 // with its path into Findings, keeps unknown fields and reports them, and drops nulls as Kubernetes does. A
 // shape never throws and never changes the value given to it. Each shape is a full io-ts Type, so it can
 // stand inside any other codec.
+import { UNSUPPORTED_FIELDS, type Unsupported } from './unsupported-fields.ts';
 import * as t from 'io-ts';
 import { child, Findings } from './findings.ts';
 
@@ -80,6 +81,9 @@ export class StructShape<A> extends Shape<A> {
 
   constructor(name: string, required: Fields, optional: Fields) {
     const known = new Map([...Object.entries(required), ...Object.entries(optional)]);
+    for (const [field, unsupported] of Object.entries(UNSUPPORTED_FIELDS[name] ?? {})) {
+      if (known.has(field)) known.set(field, withWarning(known.get(field)!, unsupported));
+    }
     const needed = Object.entries(required);
     const read: Read<A> = (value, path, findings) => readStruct(value, path, findings, known, needed) as A;
     super(name, read, () => ({}) as A);
@@ -138,6 +142,15 @@ export function map<A>(values: Shape<A>): MapShape<A> {
 
 export function isPlainObject(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+function withWarning(shape: AnyShape, { warning, isUsed }: Unsupported): AnyShape {
+  const read: Read<unknown> = (given, path, findings) => {
+    const value = shape.read(given, path, findings);
+    if (isUsed(value)) findings.warn(`${path}: ${warning}`);
+    return value;
+  };
+  return new Shape(shape.name, read, shape.zero);
 }
 
 function readStruct(

@@ -1,4 +1,5 @@
 // The rules for a Pod as a whole. Those for its parts are in the files beside this one.
+import { warnAboutPod } from './warnings.ts';
 import { isAddress, NOT_ADDRESS } from '../addresses.ts';
 import type { Findings } from '../findings.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
@@ -20,6 +21,7 @@ const MAX_SEARCH_CHARS = 2_048;
 /** Reports everything Kubernetes refuses in a Pod. */
 export function checkPod(pod: Pod, findings: Findings): void {
   const spec = pod.spec!;
+  warnAboutPod(pod, findings);
   checkVolumes(spec, pod.metadata.name, findings);
   checkContainers(spec, findings);
   checkPodAmounts(spec, findings);

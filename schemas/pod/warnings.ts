@@ -1,0 +1,38 @@
+// Warnings about a valid pod: entries that hide each other, and annotations that fields have replaced.
+import { type Findings, quote } from '../findings.ts';
+import type { Container } from './container.ts';
+import type { Pod } from './kind.ts';
+
+const REPLACED_ANNOTATIONS = [
+  ['container.apparmor.security.beta.kubernetes.io/', 'appArmorProfile'],
+  ['container.seccomp.security.alpha.kubernetes.io/', 'seccompProfile'],
+  ['seccomp.security.alpha.kubernetes.io/pod', 'seccompProfile'],
+] as const;
+
+export function warnAboutPod({ metadata, spec }: Pod, findings: Findings): void {
+  for (const key in metadata.annotations) {
+    const [, field] = REPLACED_ANNOTATIONS.find(([prefix]) => key.startsWith(prefix)) ?? [];
+    if (field) findings.warn(`metadata.annotations[${key}]: has no effect; use the "${field}" field instead`);
+  }
+  for (const list of ['initContainers', 'containers'] as const) {
+    spec![list]?.forEach((container, index) => {
+      warnAboutDuplicates(container, `spec.${list}[${index}]`, findings);
+    });
+  }
+}
+
+function warnAboutDuplicates({ env, ports }: Container, path: string, findings: Findings): void {
+  const names = new Set<string>();
+  env?.forEach(({ name }, index) => {
+    if (names.has(name)) {
+      findings.warn(`${path}.env[${index}]: hides previous definition of ${quote(name)}, which may be dropped when using apply`);
+    }
+    names.add(name);
+  });
+  const seen = new Map<string, number>();
+  ports?.forEach(({ containerPort, protocol, hostIP, hostPort }, index) => {
+    const key = [containerPort, protocol, hostIP, hostPort].join();
+    if (!seen.has(key)) seen.set(key, index);
+    else findings.warn(`${path}.ports[${index}]: duplicate port definition with ports[${seen.get(key)}]`);
+  });
+}

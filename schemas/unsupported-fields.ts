@@ -1,0 +1,65 @@
+// Fields that the API stores but Troupe does not honour. Decoding one that is set adds a warning to the response.
+// specs/unit/schemas/unsupported-fields.spec.ts fails for a field that is neither listed here nor read anywhere.
+
+export interface Unsupported {
+  readonly warning: string;
+  /** Whether this decoded value asks for the missing feature. */
+  readonly isUsed: (value: any) => boolean;
+}
+
+const isSet = (value: unknown): boolean =>
+  typeof value === 'object' && value !== null ? Object.values(value).some(isSet) : Boolean(value);
+const always = (): boolean => true;
+const is = (unsupported: unknown) => (value: unknown) => value === unsupported;
+
+function unsupported(consequence: string, isUsed: Unsupported['isUsed'] = isSet): Unsupported {
+  return { warning: `not supported by Troupe: ${consequence}`, isUsed };
+}
+
+/** The node refuses these: see actors/node/agent/container/unsupported.ts. */
+const blocks = (isUsed?: Unsupported['isUsed']) => unsupported('containers will not start', isUsed);
+const IGNORED = unsupported('the field has no effect');
+
+const IN_TREE_DRIVERS = Object.fromEntries(
+  `awsElasticBlockStore azureDisk azureFile cephfs cinder fc flexVolume flocker gcePersistentDisk gitRepo glusterfs
+  iscsi photonPersistentDisk portworxVolume quobyte rbd scaleIO storageos vsphereVolume`
+    .split(/\s+/)
+    .map((name) => [name, unsupported('the volume cannot be mounted; use a CSI driver', always)]),
+);
+const CONFINEMENT = { seLinuxOptions: blocks(), windowsOptions: blocks() };
+
+/** By the name of the Kubernetes type, then of the field. */
+export const UNSUPPORTED_FIELDS: Readonly<Record<string, Readonly<Record<string, Unsupported>>>> = {
+  PodSpec: {
+    hostnameOverride: blocks(always),
+    hostUsers: blocks(is(false)),
+    resourceClaims: blocks(),
+    workloadRef: IGNORED,
+  },
+  PodOS: { name: blocks(is('windows')) },
+  PodSecurityContext: { ...CONFINEMENT, seLinuxChangePolicy: IGNORED, supplementalGroupsPolicy: blocks(is('Strict')) },
+  SecurityContext: { ...CONFINEMENT, procMount: blocks(is('Unmasked')) },
+  Container: { resizePolicy: IGNORED },
+  ContainerRestartRule: { action: blocks(is('RestartAllContainers')) },
+  EnvVarSource: { fileKeyRef: blocks() },
+  Lifecycle: { stopSignal: blocks(always) },
+  LifecycleHandler: { tcpSocket: unsupported('the hook fails, as in Kubernetes') },
+  ResourceRequirements: { claims: blocks() },
+  VolumeMount: { recursiveReadOnly: blocks(is('Enabled')) },
+  Volume: { ...IN_TREE_DRIVERS, image: blocks(always) },
+  EmptyDirVolumeSource: { medium: blocks((medium) => medium !== '' && medium !== 'Memory') },
+  VolumeProjection: { clusterTrustBundle: blocks(), podCertificate: blocks() },
+  PersistentVolumeClaimSpec: { volumeAttributesClassName: IGNORED },
+  PersistentVolumeSpec: {
+    ...IN_TREE_DRIVERS,
+    persistentVolumeReclaimPolicy: unsupported('Recycle is treated as Retain', is('Recycle')),
+    volumeAttributesClassName: IGNORED,
+  },
+  ServicePort: { protocol: unsupported('SCTP is not proxied', is('SCTP')) },
+  EndpointSlice: { addressType: unsupported('only IPv4 endpoints are proxied', (type) => type !== 'IPv4') },
+  Endpoint: { deprecatedTopology: IGNORED },
+  NodeSpec: { configSource: IGNORED, externalID: IGNORED },
+  NamespaceSpec: {
+    finalizers: unsupported('use metadata.finalizers', (names: string[]) => names.some((name) => name !== 'kubernetes')),
+  },
+};
