@@ -144,7 +144,14 @@ export class Scheduler {
 
   async #inject(fault: FaultStep, injection: Injection): Promise<Heal | undefined> {
     const { target, hit } = injection;
-    if (fault.type === 'node-drain') return this.#api.drain(target!.name, hit);
+    if (fault.type === 'node-drain') {
+      const release = await this.#options.world.lease?.(fault, injection);
+      const uncordon = await this.#api.drain(target!.name, hit);
+      return async () => {
+        await uncordon();
+        await release?.();
+      };
+    }
     if (fault.type !== 'pod-kill') return this.#options.world.inject(fault as WorldFault, injection);
     if (target?.kind === 'Pod') await this.#api.killPod(target.pod, hit);
     return undefined;

@@ -50,5 +50,7 @@ export interface LabWorld {
   onChange(listener: () => void): () => void;
   /** The host that runs the actor with this key. */
   hostOf(key: string): string | undefined;
+  /** Makes sure that a drain ends even if this process dies. */
+  lease?(drain: FaultStep, injection: Injection): Promise<Heal>;
   inject(fault: WorldFault, injection: Injection): Promise<Heal> | Heal;
 }
