@@ -102,6 +102,11 @@ export class Findings {
     if (this.warnings.length < MAX_LISTED && !this.warnings.includes(text)) this.warnings.push(text);
   }
 
+  /** For a rule that stored pod templates can break: refusing their pods would stop a running workload. */
+  tolerateEach(field: string, details: readonly string[]): void {
+    for (const detail of details) this.warn(`${field}: Kubernetes would reject this value: ${detail}`);
+  }
+
   /** True if `other` has each of these causes too. Size errors do not quote the value, so they never match. */
   isCoveredBy(other: Findings): boolean {
     const isKnown = ({ reason, field, message }: Cause) =>

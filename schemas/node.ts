@@ -1,6 +1,7 @@
 // The kind Node.
 
 import type * as t from 'io-ts';
+import { isNetwork, NOT_NETWORK } from './addresses.ts';
 import { NODE } from './columns/core.ts';
 import type { Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
@@ -130,6 +131,9 @@ export const nodeKind: Kind = {
 };
 
 function checkNode({ spec }: Node, findings: Findings): void {
+  for (const range of [...(spec?.podCIDR ? [spec.podCIDR] : []), ...(spec?.podCIDRs ?? [])]) {
+    if (!isNetwork(range)) findings.invalid('spec.podCIDRs', range, NOT_NETWORK);
+  }
   const seen = new Set<string>();
   spec?.taints?.forEach(({ key, value, effect }, index) => {
     const path = `spec.taints[${index}]`;

@@ -6,7 +6,7 @@ import type { Kind } from './kind.ts';
 import { meta } from './meta.ts';
 import { type KubeObject, objectMeta } from './object.ts';
 import { choice, flag, int32, text } from './scalars.ts';
-import { struct } from './shape.ts';
+import { orZero, struct } from './shape.ts';
 
 export interface PriorityClass extends KubeObject {
   readonly value: number;
@@ -42,7 +42,7 @@ const priorityClass = struct(
     apiVersion: meta(text, `Always ${PRIORITY_API_VERSION}.`),
     kind: meta(text, 'Always PriorityClass.'),
     metadata: objectMeta,
-    value: meta(int32, 'Priority of pods in this class; higher is more important.'),
+    value: meta(orZero(int32), 'Priority of pods in this class; higher is more important.'),
   },
   {
     globalDefault: meta(flag, 'If true, the default for pods without a priority class.'),

@@ -3,9 +3,10 @@
 // with its path into Findings, keeps unknown fields and reports them, and drops nulls as Kubernetes does. A
 // shape never throws and never changes the value given to it. Each shape is a full io-ts Type, so it can
 // stand inside any other codec.
-import { UNSUPPORTED_FIELDS, type Unsupported } from './unsupported-fields.ts';
+
 import * as t from 'io-ts';
 import { child, Findings } from './findings.ts';
+import { UNSUPPORTED_FIELDS, type Unsupported } from './unsupported-fields.ts';
 
 export type Read<A> = (value: unknown, path: string, findings: Findings) => A;
 
@@ -17,6 +18,8 @@ export class Shape<A> extends t.Type<A, A, unknown> {
   readonly _tag: string = 'Shape';
   readonly read: Read<A>;
   readonly zero: () => A;
+  /** Set by {@link orZero}. */
+  readonly defaultsToZero?: boolean;
 
   constructor(name: string, read: Read<A>, zero: () => A) {
     super(
@@ -132,6 +135,22 @@ export function struct<R extends Fields, O extends Fields>(name: string, require
   return new StructShape<StructOf<R, O>>(name, required, optional);
 }
 
+/** A required field whose zero value is valid, and which Go clients may therefore omit or send as null. */
+export function orZero<S extends AnyShape>(shape: S): S {
+  return variantOf(shape, { defaultsToZero: true });
+}
+
+/** An optional struct that Kubernetes drops when it is empty, although it has required fields. */
+export function unlessEmpty<S extends AnyShape>(shape: S): S {
+  const read: Read<unknown> = (value, path, findings) =>
+    isPlainObject(value) && Object.keys(value).length === 0 ? undefined : shape.read(value, path, findings);
+  return variantOf(shape, { read });
+}
+
+function variantOf<S extends AnyShape>(shape: S, changes: Partial<AnyShape>): S {
+  return Object.assign(Object.create(Object.getPrototypeOf(shape)), shape, changes);
+}
+
 export function list<A>(items: Shape<A>): ListShape<A> {
   return new ListShape(items);
 }
@@ -190,6 +209,7 @@ function readStruct(
  * A missing struct is read as an empty one, so that the error names the field inside that is really missing.
  */
 function readMissing(shape: AnyShape, path: string, findings: Findings): unknown {
+  if (shape.defaultsToZero) return shape.zero();
   if (shape instanceof StructShape) return shape.read({}, path, findings);
   if (!(shape instanceof ScalarShape && shape.format === 'may-be-empty')) findings.required(path);
   return shape.zero();

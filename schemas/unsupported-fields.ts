@@ -37,7 +37,11 @@ export const UNSUPPORTED_FIELDS: Readonly<Record<string, Readonly<Record<string,
     workloadRef: IGNORED,
   },
   PodOS: { name: blocks(is('windows')) },
-  PodSecurityContext: { ...CONFINEMENT, seLinuxChangePolicy: IGNORED, supplementalGroupsPolicy: blocks(is('Strict')) },
+  PodSecurityContext: {
+    ...CONFINEMENT,
+    seLinuxChangePolicy: IGNORED,
+    supplementalGroupsPolicy: blocks(is('Strict')),
+  },
   SecurityContext: { ...CONFINEMENT, procMount: blocks(is('Unmasked')) },
   Container: { resizePolicy: IGNORED },
   ContainerRestartRule: { action: blocks(is('RestartAllContainers')) },
@@ -58,8 +62,16 @@ export const UNSUPPORTED_FIELDS: Readonly<Record<string, Readonly<Record<string,
   ServicePort: { protocol: unsupported('SCTP is not proxied', is('SCTP')) },
   EndpointSlice: { addressType: unsupported('only IPv4 endpoints are proxied', (type) => type !== 'IPv4') },
   Endpoint: { deprecatedTopology: IGNORED },
+  CustomResourceDefinitionSpec: {
+    names: unsupported(
+      'listKind is always the kind followed by "List"',
+      ({ kind, listKind }) => Boolean(listKind) && listKind !== `${kind}List`,
+    ),
+  },
   NodeSpec: { configSource: IGNORED, externalID: IGNORED },
   NamespaceSpec: {
-    finalizers: unsupported('use metadata.finalizers', (names: string[]) => names.some((name) => name !== 'kubernetes')),
+    finalizers: unsupported('use metadata.finalizers', (names: string[]) =>
+      names.some((name) => name !== 'kubernetes'),
+    ),
   },
 };

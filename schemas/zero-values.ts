@@ -3,7 +3,7 @@
 // left as they are written.
 import type { Kind } from './kind.ts';
 import { type Field, type Messages, messagesOf } from './protobuf/messages.ts';
-import { type AnyShape, isPlainObject, ListShape, StructShape } from './shape.ts';
+import { type AnyShape, isPlainObject, ListShape, ScalarShape, StructShape } from './shape.ts';
 
 /** A kind, or a type within one, such as `PodTemplateSpec` of `v1`. */
 type GoType = Pick<Kind, 'apiVersion' | 'kind' | 'codec'>;
@@ -12,6 +12,7 @@ interface Rule {
   readonly isPointer: boolean;
   /** The zero value is not stored. */
   readonly isOmitted: boolean;
+  readonly isQuantity?: boolean;
   /** Of a struct, or of the structs in a list. */
   readonly fields: Rules | undefined;
 }
@@ -75,7 +76,7 @@ function isZero(value: unknown, rule: Rule | undefined): boolean {
   if (value === undefined || value === null) return true;
   if (!rule || rule.isPointer) return false;
   if (Array.isArray(value)) return value.length === 0;
-  if (!isPlainObject(value)) return !value;
+  if (!isPlainObject(value)) return !value || (value === '0' && rule.isQuantity === true);
   for (const name in value) if (!isZero(value[name], rule.fields?.get(name))) return false;
   return true;
 }
@@ -100,9 +101,19 @@ function compile(shape: AnyShape, message: string, messages: Messages | undefine
   for (const { name, type, many, isPointer, keepsEmpty } of fieldsOf(message, messages)) {
     const field = shape.optional[name] ?? shape.required[name];
     if (!field) continue;
+    if (field instanceof ScalarShape && field.values && name in shape.optional) {
+      // Kubernetes rejects "" in a pointer to an enum. Troupe 0.1.0 accepted it, so it means absence.
+      rules.set(name, { isPointer: false, isOmitted: true, fields: undefined });
+      continue;
+    }
     // Go writes a struct even when it is empty.
     const isOmitted = !keepsEmpty && name in shape.optional && (many !== undefined || !messages.has(type));
-    rules.set(name, { isPointer, isOmitted, fields: compile(field, type, messages) });
+    rules.set(name, {
+      isPointer,
+      isOmitted,
+      isQuantity: type === 'Quantity',
+      fields: compile(field, type, messages),
+    });
   }
   compiled.set(shape, rules);
   return rules;

@@ -1,7 +1,7 @@
 // The rules for where a pod wants to run.
 import type { Findings } from '../findings.ts';
 import { checkLabels } from '../metadata-rules.ts';
-import { qualifiedNameErrors } from '../names.ts';
+import { labelErrors, labelValueErrors, qualifiedNameErrors } from '../names.ts';
 import type { LabelSelector } from '../references.ts';
 import { checkLabelSelector } from '../selector.ts';
 import type { NodeSelectorRequirement, NodeSelectorTerm, PodAffinityTerm, Toleration } from './affinity.ts';
@@ -34,6 +34,7 @@ export function checkPlacement(spec: PodSpec, findings: Findings): void {
 function checkToleration(toleration: Toleration, path: string, findings: Findings): void {
   const { key, operator, value, effect, tolerationSeconds } = toleration;
   if (key) findings.invalidEach(`${path}.key`, key, qualifiedNameErrors(key));
+  if (value) findings.tolerateEach(`${path}.value`, labelValueErrors(value));
   if (!key && operator !== 'Exists') {
     const detail = 'operator must be Exists when `key` is empty, which means "match all values and all keys"';
     findings.invalid(`${path}.operator`, operator ?? '', detail);
@@ -120,6 +121,7 @@ function checkPodTerms(affinity: PodAffinity, path: string, findings: Findings):
 function checkPodTerm(term: PodAffinityTerm, path: string, findings: Findings): void {
   checkLabelSelector(term.labelSelector, `${path}.labelSelector`, findings);
   checkLabelSelector(term.namespaceSelector, `${path}.namespaceSelector`, findings);
+  findings.tolerateEach(`${path}.namespaces`, (term.namespaces ?? []).flatMap(labelErrors));
   if (term.topologyKey === '') findings.required(`${path}.topologyKey`, NO_KEY);
   else findings.invalidEach(`${path}.topologyKey`, term.topologyKey, qualifiedNameErrors(term.topologyKey));
   const { labelSelector, matchLabelKeys = [], mismatchLabelKeys = [] } = term;

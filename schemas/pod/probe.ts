@@ -2,7 +2,7 @@
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
 import { anyText, choice, int32, int64, intOrString, text } from '../scalars.ts';
-import { list, struct } from '../shape.ts';
+import { list, orZero, struct } from '../shape.ts';
 
 export const execAction = struct(
   'ExecAction',
@@ -44,7 +44,7 @@ export const grpcAction = struct(
   { service: meta(text, 'Name of the service to check.') },
 );
 
-export const sleepAction = struct('SleepAction', { seconds: meta(int64, 'How long to sleep.') }, {});
+export const sleepAction = struct('SleepAction', { seconds: meta(orZero(int64), 'How long to sleep.') }, {});
 
 const probeTimes = {
   initialDelaySeconds: meta(int32, 'Seconds after the start of the container until the first probe.'),

@@ -114,7 +114,6 @@ function checkDownwardFiles(files: DownwardFiles, path: string, findings: Findin
 
 function checkProjection(source: VolumeProjection, path: string, findings: Findings): void {
   const given = Object.entries(source).filter(([, value]) => value !== undefined);
-  if (given.length === 0) findings.required(path, 'must specify a volume source');
   for (const [field] of given.slice(1)) {
     findings.forbidden(child(path, field), 'may not specify more than 1 volume type per source');
   }

@@ -15,7 +15,7 @@ export function serviceDefaults(service: Service): Service {
     spec.sessionAffinityConfig ??= {};
     spec.sessionAffinityConfig.clientIP ??= {};
     spec.sessionAffinityConfig.clientIP.timeoutSeconds ??= AFFINITY_SECONDS;
-  }
+  } else if (spec.sessionAffinityConfig) delete spec.sessionAffinityConfig;
   for (const port of spec.ports ?? []) {
     port.protocol ||= 'TCP';
     if (port.targetPort === undefined || port.targetPort === '' || port.targetPort === 0) {

@@ -11,7 +11,7 @@ import { labelErrors, portNumberErrors, qualifiedNameErrors, subdomainErrors } f
 import { type KubeObject, objectMeta } from '../object.ts';
 import { objectReference } from '../references.ts';
 import { choice, flag, int32, text } from '../scalars.ts';
-import { list, map, struct } from '../shape.ts';
+import { list, map, orZero, struct } from '../shape.ts';
 import { protocol } from './spec.ts';
 
 /** On every slice: the Service that it is of. */
@@ -87,7 +87,7 @@ const endpointSlice = struct(
     kind: meta(text, 'Always EndpointSlice.'),
     metadata: objectMeta,
     addressType: meta(choice('IPv4', 'IPv6', 'FQDN'), 'Type of the addresses in the slice.'),
-    endpoints: meta(list(endpoint), { description: 'At most 1000.', listType: 'atomic' }),
+    endpoints: meta(orZero(list(endpoint)), { description: 'At most 1000.', listType: 'atomic' }),
   },
   { ports: meta(list(slicePort), { description: 'Ports exposed by every endpoint.', listType: 'atomic' }) },
 );

@@ -7,7 +7,7 @@ import { ENDPOINTS } from '../columns/core.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
-import { labelErrors, portNumberErrors, qualifiedNameErrors } from '../names.ts';
+import { labelErrors, portNumberErrors, qualifiedNameErrors, subdomainErrors } from '../names.ts';
 import { type KubeObject, objectMeta } from '../object.ts';
 import { objectReference } from '../references.ts';
 import { int32, text } from '../scalars.ts';
@@ -110,6 +110,7 @@ function checkAddress({ ip, hostname, nodeName }: EndpointAddress, path: string,
   else findings.invalidEach(`${path}.ip`, ip, specialAddressErrors(ip));
   if (hostname) findings.invalidEach(`${path}.hostname`, hostname, labelErrors(hostname));
   if (nodeName === '') findings.required(`${path}.nodeName`);
+  else if (nodeName) findings.invalidEach(`${path}.nodeName`, nodeName, subdomainErrors(nodeName));
 }
 
 function checkPort(

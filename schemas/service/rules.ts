@@ -51,9 +51,6 @@ function checkType(spec: ServiceSpec, findings: Findings): void {
 
 function checkAffinity({ sessionAffinity, sessionAffinityConfig }: ServiceSpec, findings: Findings): void {
   const path = 'spec.sessionAffinityConfig';
-  if (sessionAffinity === 'None' && sessionAffinityConfig !== undefined) {
-    findings.forbidden(path, 'must not be set when session affinity is None');
-  }
   if (sessionAffinity !== 'ClientIP') return;
   const seconds = sessionAffinityConfig?.clientIP?.timeoutSeconds ?? 0;
   if (seconds >= 1 && seconds <= MOST_AFFINITY_SECONDS) return;

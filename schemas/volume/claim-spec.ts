@@ -1,9 +1,9 @@
 // What a claim asks for: of a PersistentVolumeClaim, and of the template in a pod's ephemeral volume.
 import type * as t from 'io-ts';
-import { meta } from '../meta.ts';
+import { meta, metaOf } from '../meta.ts';
 import { labelSelector, quantities, typedLocalObjectReference, typedObjectReference } from '../references.ts';
 import { anyText, choice, text } from '../scalars.ts';
-import { list, struct } from '../shape.ts';
+import { list, struct, unlessEmpty } from '../shape.ts';
 
 export const claimSpec = struct(
   'PersistentVolumeClaimSpec',
@@ -13,7 +13,7 @@ export const claimSpec = struct(
       description: 'Requested access modes: ReadWriteOnce, ReadOnlyMany, ReadWriteMany or ReadWriteOncePod.',
       listType: 'atomic',
     }),
-    dataSource: typedLocalObjectReference,
+    dataSource: meta(unlessEmpty(typedLocalObjectReference), metaOf(typedLocalObjectReference)),
     dataSourceRef: typedObjectReference,
     resources: struct('VolumeResourceRequirements', {}, { limits: quantities, requests: quantities }),
     selector: meta(labelSelector, 'Labels that the volume must have.'),

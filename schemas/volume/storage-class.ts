@@ -83,12 +83,27 @@ export const storageClassKind: Kind = {
     object.volumeBindingMode ||= 'Immediate';
     return object;
   },
-  rules: ({ provisioner }: StorageClass, findings) => {
+  rules: ({ provisioner, allowedTopologies = [] }: StorageClass, findings) => {
+    checkTopologies(allowedTopologies, findings);
     if (provisioner === '') return;
     findings.invalidEach('provisioner', provisioner, qualifiedNameErrors(provisioner.toLowerCase()));
   },
   updateRules: checkClassUpdate,
 };
+
+function checkTopologies(terms: NonNullable<StorageClass['allowedTopologies']>, findings: Findings): void {
+  terms.forEach(({ matchLabelExpressions: expressions = [] }, i) => {
+    const path = `allowedTopologies[${i}].matchLabelExpressions`;
+    if (expressions.length === 0) findings.required(path);
+    const keys = new Set<string>();
+    expressions.forEach(({ key, values }, j) => {
+      findings.invalidEach(`${path}[${j}].key`, key, qualifiedNameErrors(key));
+      if (keys.has(key)) findings.duplicate(`${path}[${j}].key`, key);
+      if (values.length === 0) findings.required(`${path}[${j}].values`);
+      keys.add(key);
+    });
+  });
+}
 
 function checkClassUpdate(before: StorageClass, after: StorageClass, findings: Findings): void {
   const isSame = (field: 'parameters' | 'provisioner' | 'reclaimPolicy' | 'volumeBindingMode') =>

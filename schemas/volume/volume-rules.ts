@@ -27,6 +27,18 @@ export function checkVolume(
   }
   if (name) findings.invalidEach('spec.storageClassName', name, subdomainErrors(name));
   checkAffinity(spec, findings);
+  if (spec.csi) checkCsi(spec.csi, findings);
+}
+
+function checkCsi(csi: NonNullable<VolumeSpec['csi']>, findings: Findings): void {
+  if (csi.driver)
+    findings.invalidEach('spec.csi.driver', csi.driver, subdomainErrors(csi.driver.toLowerCase()));
+  for (const use of ['controllerExpand', 'controllerPublish', 'nodeExpand', 'nodePublish'] as const) {
+    const secret = csi[`${use}SecretRef`];
+    for (const field of ['name', 'namespace'] as const) {
+      if (secret && !secret[field]) findings.required(`spec.csi.${use}SecretRef.${field}`);
+    }
+  }
 }
 
 function checkCapacity(capacity: Readonly<Record<string, string>>, findings: Findings): void {

@@ -3,7 +3,7 @@ import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
 import { labelSelector } from '../references.ts';
 import { choice, flag, int32, int64, text } from '../scalars.ts';
-import { list, struct } from '../shape.ts';
+import { list, orZero, struct } from '../shape.ts';
 import { podTemplate } from './pod-template.ts';
 
 const onExitCodes = struct(
@@ -34,7 +34,12 @@ const failureRule = struct(
 
 const failurePolicy = struct(
   'PodFailurePolicy',
-  { rules: meta(list(failureRule), { description: 'The first matching rule applies.', listType: 'atomic' }) },
+  {
+    rules: meta(orZero(list(failureRule)), {
+      description: 'The first matching rule applies.',
+      listType: 'atomic',
+    }),
+  },
   {},
 );
 

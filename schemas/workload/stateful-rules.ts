@@ -3,6 +3,7 @@
 import { changesOf } from '../changes.ts';
 import type { Findings } from '../findings.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
+import { labelErrors } from '../names.ts';
 import { checkShare, checkWithinWhole } from '../share.ts';
 import { checkClaimSpec } from '../volume/claim.ts';
 import { checkReplicated, type PodTemplate, replicatedDefaults } from './pod-template.ts';
@@ -45,7 +46,10 @@ export function withClaims(
 
 export function checkStatefulSet({ spec = {} as StatefulSetSpec }: StatefulSet, findings: Findings): void {
   checkReplicated({ ...spec, template: withClaims(spec, (name) => name) }, findings, 'StatefulSet');
+  if (spec.serviceName)
+    findings.invalidEach('spec.serviceName', spec.serviceName, labelErrors(spec.serviceName));
   spec.volumeClaimTemplates?.forEach((claim, index) => {
+    if (!claim.metadata?.name) findings.required(`spec.volumeClaimTemplates[${index}].metadata.name`);
     checkClaimSpec(claim.spec!, `spec.volumeClaimTemplates[${index}].spec`, findings);
   });
   const { revisionHistoryLimit, ordinals, updateStrategy: { type, rollingUpdate } = {} } = spec;

@@ -111,7 +111,6 @@ test.each([
     classOf('system-mine', 1),
     "metadata.name: Forbidden: priority class names with 'system-'",
   ],
-  ['no value', classOf('none', undefined as never), 'value: Required value'],
   [
     'a policy there is not',
     classOf('odd', 1, { preemptionPolicy: 'Always' }),

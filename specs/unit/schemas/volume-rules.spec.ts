@@ -46,10 +46,6 @@ test.each([
     `${V}.projected.sources[1].secret: Invalid value: "same": conflicting duplicate paths`,
   ],
   [
-    { projected: { sources: [{}] } },
-    `${V}.projected.sources[0]: Required value: must specify a volume source`,
-  ],
-  [
     { downwardAPI: { items: [{ path: 'a', fieldRef: { fieldPath: 'status.podIP' } }] } },
     `${V}.downwardAPI.items[0].fieldRef.fieldPath: Unsupported value: "status.podIP"`,
   ],

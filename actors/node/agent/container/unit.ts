@@ -182,7 +182,7 @@ export function settingsOf(node: NodeScope, pod: Pod, container: Container): Con
     init: isInit(pod, container.name) && !isSidecar(container),
     restartPolicy: ephemeralOf(pod, container.name)
       ? 'Never'
-      : ((container.restartPolicy as 'Always' | undefined) ?? spec?.restartPolicy ?? 'Always'),
+      : (container.restartPolicy as 'Always' | undefined) || spec?.restartPolicy || 'Always',
     restartRules: rulesOf(container),
     graceSeconds: spec?.terminationGracePeriodSeconds ?? 30,
     hasPostStart: lifecycle?.postStart !== undefined,
