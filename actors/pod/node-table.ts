@@ -177,7 +177,7 @@ export class NodeTable implements Scene {
       this.stir({ help: 'node', node: idOfKey(key).name });
       return;
     }
-    const candidate = { ...candidateOf(node), used: this.placed.used(node.metadata.name) };
+    const candidate = Object.assign(candidateOf(node), { used: this.placed.used(node.metadata.name) });
     this.candidates.set(key, candidate);
     for (const name of candidate.images.keys()) this.countImage(name, 1);
     if (!before || !takesAlike(before, candidate)) this.stir({ help: 'node', node: candidate.name });
@@ -293,6 +293,7 @@ function candidateOf(node: KubeObject): Omit<Candidate, 'used'> {
     lot: hashOf(node.metadata.name),
     unschedulable: spec.unschedulable === true,
     labels: node.metadata.labels ?? NO_LABELS,
+    zone: node.metadata.labels?.['topology.kubernetes.io/zone'],
     taints: taints.filter(keepsAway),
     softTaints: taints.filter((taint) => !keepsAway(taint)),
     allocatable: {

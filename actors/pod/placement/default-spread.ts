@@ -7,7 +7,6 @@ import type { Score } from './plugin.ts';
 import type { Scene } from './scene.ts';
 import type { Wanted } from './wanted.ts';
 
-const ZONE = 'topology.kubernetes.io/zone';
 const NODE_MAX_SKEW = 3;
 const ZONE_MAX_SKEW = 5;
 const REPLICATED: ReadonlySet<string> = new Set(['ReplicaSet', 'StatefulSet', 'ReplicationController']);
@@ -28,12 +27,14 @@ export const defaultSpread: Score = (pod, scene, nodes) => {
   const peers = nodes.length > 1 ? peersOf(pod, scene) : undefined;
   if (!peers?.size) return undefined;
   const zones = new Map<string | undefined, number>();
-  for (const { labels } of nodes) zones.set(labels[ZONE], 0);
+  for (const { zone } of nodes) if (!zones.has(zone)) zones.set(zone, 0);
+  const isFree = !pod.nodeAffinity && Object.keys(pod.nodeSelector).length === 0;
   // Peers on nodes that are full still count for their zone.
   for (const node of zones.size === 1 && zones.has(undefined) ? [] : scene.nodes) {
     const count = peers.get(node.name);
-    const zone = node.labels[ZONE];
-    if (count && zones.has(zone) && isAskedFor(pod, node)) zones.set(zone, zones.get(zone)! + count);
+    const { zone } = node;
+    if (count && zones.has(zone) && (isFree || isAskedFor(pod, node)))
+      zones.set(zone, zones.get(zone)! + count);
   }
   const nodeWeight = Math.log(nodes.length + 2);
   const zoneWeight = Math.log(zones.size + 2);
@@ -41,13 +42,14 @@ export const defaultSpread: Score = (pod, scene, nodes) => {
   let least = Number.POSITIVE_INFINITY;
   let most = 0;
   for (let index = 0; index < costs.length; index += 1) {
-    const { name, labels } = nodes[index]!;
-    const zone = labels[ZONE];
+    const { name, zone } = nodes[index]!;
     const ofZone = zone === undefined ? 0 : zones.get(zone)! * zoneWeight + ZONE_MAX_SKEW - 1;
     const cost = Math.round((peers.get(name) ?? 0) * nodeWeight + NODE_MAX_SKEW - 1 + ofZone);
     costs[index] = cost;
     least = Math.min(least, cost);
     most = Math.max(most, cost);
   }
-  return costs.map((cost) => (100 * (most + least - cost)) / most);
+  for (let index = 0; index < costs.length; index += 1)
+    costs[index] = (100 * (most + least - costs[index]!)) / most;
+  return costs;
 };

@@ -41,6 +41,7 @@ export interface Candidate {
   /** Hash of the name: with the pod's it decides between equals, so that they take turns. */
   readonly lot: number;
   readonly labels: Labels;
+  readonly zone?: string;
   readonly unschedulable: boolean;
   /** Those that keep pods away, what the node's conditions mean included. */
   readonly taints: readonly Taint[];
