@@ -12,6 +12,7 @@ import { resourceQuotaKind } from '../schemas/resource-quota.ts';
 import { FALLBACK_CLASS } from '../schemas/volume/default-class.ts';
 import { podTemplateKind } from '../schemas/workload/template-kind.ts';
 import { RBAC_DEFINITIONS } from './access/roles.ts';
+import { AccessService } from './access/service.ts';
 import { ServiceAccount } from './account/actor.ts';
 import { defaultAccount } from './account/namespace-defaults.ts';
 import { CustomResourceDefinition } from './cluster/custom/actor.ts';
@@ -163,6 +164,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   const compactor = new Compactor(kernel, retention);
   kernel.stopped.addEventListener('abort', () => compactor.stop());
   new FactRelay(kernel).start();
+  new AccessService(kernel).start();
   let kinds: KindHosts;
   try {
     await createFirst(kernel, ranges, pool, options);

@@ -1,17 +1,19 @@
 // One request, from its head to the end of its answer. Whatever goes wrong becomes an answer while one can still be
 // given, and otherwise ends the connection; nothing of it reaches the process.
+
+import type { Client } from '../messaging/client/index.ts';
 import { anyOf } from '../messaging/client/signals.ts';
 import { asTroupeError } from '../messaging/envelope.ts';
 import type { Clock, Trace } from '../messaging/ports.ts';
 import { refusalOf, write } from './answers.ts';
-import { askerOf } from './impersonation.ts';
 import type { GatewayLimits } from './limits.ts';
-import { checkPermission } from './permission.ts';
+import { authorizeRequest, type Caller } from './permission.ts';
 import { askedBy, partsOf } from './request.ts';
 import type { Routes } from './routes.ts';
 import type { IncomingMessage, ServerResponse } from './server.ts';
 
 export interface ExchangeWorld {
+  readonly client: Client;
   readonly routes: Routes;
   readonly clock: Clock;
   readonly trace: Trace;
@@ -32,11 +34,12 @@ export async function exchange(
   response.once('close', () => left.abort());
   response.on('error', () => {});
   const to = { response, clock, limits, acceptEncoding: request.headers['accept-encoding'] };
+  let caller: Caller | undefined;
   try {
-    const who = askerOf(request);
-    checkPermission(who, request.method ?? 'GET', partsOf(request).path);
+    caller = await authorizeRequest(world.client, request);
+    const { who, client } = caller;
     const { signal } = either;
-    const asked = askedBy({ request, who, signal, clock, bodyBytes: limits.bodyBytes });
+    const asked = askedBy({ request, who, client, signal, clock, bodyBytes: limits.bodyBytes });
     await write(await routes(asked), to);
   } catch (error) {
     note(trace, request, error);
@@ -48,6 +51,7 @@ export async function exchange(
     }
   } finally {
     either.release();
+    caller?.release?.();
   }
 }
 

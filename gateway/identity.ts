@@ -1,23 +1,30 @@
-// Who asks: whoever shows a certificate that the authority of the cluster's clients has signed, by the name and the
-// groups in it. Nothing else counts.
-import type { TLSSocket } from './server.ts';
+// The credentials of a request: a client certificate from the cluster's authority, or else a bearer token.
+import type { AccessCheck } from '../messaging/access.ts';
+import { AUTHENTICATED, type UserInfo } from '../schemas/access/user.ts';
+import { TroupeError } from '../schemas/errors.ts';
+import type { IncomingMessage, TLSSocket } from './server.ts';
 
-export interface Identity {
-  readonly name: string;
-  readonly groups: readonly string[];
+/** Parsing a certificate is expensive, so it is done once per connection. */
+const users = new WeakMap<TLSSocket, UserInfo | undefined>();
+
+/** A token is not verified yet. Errors: `UNAUTHORIZED` if there are no credentials. */
+export function credentialsOf(request: IncomingMessage): Pick<AccessCheck, 'user' | 'token'> {
+  const socket = request.socket as TLSSocket;
+  if (!users.has(socket)) users.set(socket, certifiedUser(socket));
+  const user = users.get(socket);
+  if (user) return { user };
+  const token = /^bearer +(\S+)$/i.exec(request.headers.authorization ?? '')?.[1];
+  if (token) return { token };
+  throw new TroupeError('UNAUTHORIZED', 'Unauthorized');
 }
 
-/** Of everybody who is known. */
-export const AUTHENTICATED = 'system:authenticated';
-
-/** Undefined for somebody who has shown nothing, or nothing that counts. */
-export function identityOf(socket: TLSSocket): Identity | undefined {
+function certifiedUser(socket: TLSSocket): UserInfo | undefined {
   if (!socket.authorized) return undefined;
-  // A resumed session may be authorized without one.
-  const { CN: name, O: groups = [] } = (socket.getPeerCertificate()?.subject ?? {}) as {
+  // A resumed session may be authorized without a certificate.
+  const { CN: username, O: groups = [] } = (socket.getPeerCertificate()?.subject ?? {}) as {
     CN?: string | string[];
     O?: string | string[];
   };
-  if (typeof name !== 'string' || name === '') return undefined;
-  return { name, groups: [...[groups].flat(), AUTHENTICATED] };
+  if (typeof username !== 'string' || username === '') return undefined;
+  return { username, groups: [...[groups].flat(), AUTHENTICATED] };
 }

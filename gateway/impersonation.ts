@@ -1,22 +1,27 @@
-// Who a request counts as. An administrator may ask as somebody else and then may what that one may: so does
-// `kubectl --as`, and so do proxies that know users of their own. To pass over it would make each of those an
-// administrator.
+// Reads the `Impersonate-*` headers, which `kubectl --as` sends.
+import type { UserInfo } from '../schemas/access/user.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { AUTHENTICATED, type Identity, identityOf } from './identity.ts';
-import { isAdministrator } from './permission.ts';
-import type { IncomingMessage, TLSSocket } from './server.ts';
+import { unescaped } from './attributes.ts';
+import type { IncomingMessage } from './server.ts';
 
-/** Errors: `FORBIDDEN` to others than administrators, `BAD_REQUEST` without a name. */
-export function askerOf({ socket, headersDistinct: headers }: IncomingMessage): Identity | undefined {
-  const who = identityOf(socket as TLSSocket);
-  const isMeant = Object.keys(headers).some((name) => name.startsWith('impersonate-'));
-  if (!who || !isMeant) return who;
-  const { 'impersonate-user': [name = ''] = [], 'impersonate-group': groups = [] } = headers;
-  if (!isAdministrator(who)) {
-    const text = `User "${who.name}" cannot impersonate resource "users"`;
-    throw new TroupeError('FORBIDDEN', `users "${name}" is forbidden: ${text}`);
-  }
-  if (name === '')
-    throw new TroupeError('BAD_REQUEST', 'requested impersonation without impersonating a user');
-  return { name, groups: [...groups, AUTHENTICATED] };
+const EXTRA = 'impersonate-extra-';
+
+/** The user that the client wants to act as, if any. Errors: `BAD_REQUEST`. */
+export function impersonatedUser(request: IncomingMessage): UserInfo | undefined {
+  const names = Object.keys(request.headers).filter((name) => name.startsWith('impersonate-'));
+  if (names.length === 0) return undefined;
+  // Clients send UTF-8, which Node reads as Latin-1.
+  const values = (name: string) =>
+    (request.headersDistinct[name] ?? []).map((value) => Buffer.from(value, 'latin1').toString());
+  const [username] = values('impersonate-user');
+  if (!username) throw new TroupeError('BAD_REQUEST', 'requested impersonation without impersonating a user');
+  const extra = names
+    .filter((name) => name.startsWith(EXTRA))
+    .map((name) => [unescaped(name.slice(EXTRA.length)), values(name)]);
+  return {
+    username,
+    uid: values('impersonate-uid')[0],
+    groups: values('impersonate-group'),
+    extra: extra.length > 0 ? Object.fromEntries(extra) : undefined,
+  };
 }

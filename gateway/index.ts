@@ -10,7 +10,7 @@ import { routesOf } from './routes.ts';
 import { listen, type Tls } from './server.ts';
 import { upgrade } from './upgrades.ts';
 
-export { ADMINISTRATORS } from './permission.ts';
+export { ADMINISTRATORS } from '../schemas/access/user.ts';
 export type { Tls } from './server.ts';
 
 export interface GatewayOptions {
@@ -48,7 +48,7 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   const limits = { ...GATEWAY_LIMITS, ...options.limits };
   const ending = sharedEnding();
   const routes = routesOf({ client, clock, random, limits });
-  const world = { routes, clock, trace, limits, ending: ending.signal };
+  const world = { client, routes, clock, trace, limits, ending: ending.signal };
   const server = await listen({
     address,
     port,

@@ -1,23 +1,79 @@
-// What those who are known may ask: administrators everything, all others only who they are and what they may.
-import { TroupeError } from '../schemas/errors.ts';
-import type { Identity } from './identity.ts';
+// Authenticates and authorizes the gateway's clients. A host decides, in one round trip. An administrator's certificate
+// needs none.
+import {
+  ACCESS_VERB,
+  type AccessCheck,
+  ISSUED_TOKEN_PREFIX,
+  type ReviewRequest,
+} from '../messaging/access.ts';
+import { Client } from '../messaging/client/index.ts';
+import { ADMINISTRATOR, isAdministrator, type UserInfo } from '../schemas/access/user.ts';
+import { hasCode } from '../schemas/errors.ts';
+import { attributesOf } from './attributes.ts';
+import { credentialsOf } from './identity.ts';
+import { impersonatedUser } from './impersonation.ts';
+import { partsOf } from './request.ts';
+import type { IncomingMessage } from './server.ts';
 
-/** The group of administrators, by its name in Kubernetes. */
-export const ADMINISTRATORS = 'system:masters';
+/** Probes and load balancers have no credentials. */
+const PUBLIC = /^\/(healthz|livez|readyz)\/?$/;
+/** A watch or stream ends at most this long after its issued credential is revoked or expires. */
+const RECHECK_MS = 10_000;
 
-/** Whether a gateway lives tells nothing of the cluster: probes and load balancers ask without a certificate. */
-const OPEN = /^\/(healthz|livez|readyz)\/?$/;
-const OF_ONESELF = /^\/apis\/(authorization|authentication)\.k8s\.io\/[^/]+\/selfsubject[a-z]+$/;
-
-export function isAdministrator({ groups }: Identity): boolean {
-  return groups.includes(ADMINISTRATORS);
+/** An authorized request. */
+export interface Caller {
+  /** Undefined for a public path. */
+  readonly who: UserInfo | undefined;
+  /** Attributes its writes to the user. It does not authorize them again. */
+  readonly client: Client;
+  /** Must be called when the request has ended. */
+  release?(): void;
 }
 
-/** Errors: `UNAUTHORIZED` for somebody unknown, `FORBIDDEN`. */
-export function checkPermission(who: Identity | undefined, method: string, path: string): void {
-  if (OPEN.test(path)) return;
-  if (!who) throw new TroupeError('UNAUTHORIZED', 'Unauthorized');
-  if (isAdministrator(who) || OF_ONESELF.test(path)) return;
-  const asked = `User "${who.name}" cannot ${method.toLowerCase()} path "${path}"`;
-  throw new TroupeError('FORBIDDEN', `forbidden: ${asked}: only the group ${ADMINISTRATORS} is allowed`);
+export async function askAccess(
+  { door }: Client,
+  operation: 'check' | 'review',
+  body: AccessCheck | ReviewRequest,
+): Promise<unknown> {
+  return (await door.ask(ACCESS_VERB, { plural: operation, namespace: '', name: '' }, { body })).value;
+}
+
+/** Authorizes a user or token for a resource or a non-resource URL. Errors: `UNAUTHORIZED`, `FORBIDDEN`. */
+export function checkAccess(client: Client, check: AccessCheck): Promise<UserInfo> {
+  return askAccess(client, 'check', check) as Promise<UserInfo>;
+}
+
+/** Errors: `UNAUTHORIZED`, `FORBIDDEN`, `BAD_REQUEST`. */
+export async function authorizeRequest(client: Client, request: IncomingMessage): Promise<Caller> {
+  if (PUBLIC.test(request.url?.split('?', 1)[0] ?? '')) return { who: undefined, client };
+  const { user, token } = credentialsOf(request);
+  const impersonate = impersonatedUser(request);
+  let who = user;
+  if (!who || impersonate || !isAdministrator(who)) {
+    const { path, query } = partsOf(request);
+    const attributes = attributesOf(request.method ?? 'GET', path, query);
+    who = await checkAccess(client, { user, token, impersonate, attributes });
+  } else if (who.username === ADMINISTRATOR.username) return { who, client };
+  const own = new Client({ ...client.door.requester, cluster: client.cluster, onBehalfOf: who });
+  const ended = new AbortController();
+  if (token?.startsWith(ISSUED_TOKEN_PREFIX)) void closeWhenRevoked(own, token, request, ended.signal);
+  const release = () => {
+    ended.abort();
+    void own.close();
+  };
+  return { who, client: Object.assign(own, { kinds: client.kinds }), release };
+}
+
+async function closeWhenRevoked(
+  client: Client,
+  token: string,
+  { socket }: IncomingMessage,
+  ended: AbortSignal,
+): Promise<void> {
+  for (;;) {
+    await client.clock.sleep(RECHECK_MS, ended);
+    if (ended.aborted) return;
+    const result = await checkAccess(client, { token }).catch((error: unknown) => error);
+    if (hasCode(result, 'UNAUTHORIZED')) return void socket.destroy();
+  }
 }

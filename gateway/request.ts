@@ -1,8 +1,10 @@
 // A request as those see it who answer it: what is asked, by whom, its body bounded and decoded.
+
+import type { Client } from '../messaging/client/index.ts';
 import type { Clock } from '../messaging/ports.ts';
+import type { UserInfo } from '../schemas/access/user.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { decodeBody } from './bodies/decode.ts';
-import type { Identity } from './identity.ts';
 import type { IncomingMessage } from './server.ts';
 
 export interface Asked {
@@ -11,7 +13,9 @@ export interface Asked {
   readonly query: URLSearchParams;
   readonly headers: IncomingMessage['headers'];
   /** Undefined only where anybody may ask. */
-  readonly who: Identity | undefined;
+  readonly who: UserInfo | undefined;
+  /** Attributes writes to `who`. */
+  readonly client: Client;
   /** Aborted when whoever asks has gone, or the gateway ends. */
   readonly signal: AbortSignal;
   readonly clock: Clock;
@@ -21,21 +25,22 @@ export interface Asked {
 
 export interface AskedBy {
   readonly request: IncomingMessage;
-  readonly who: Identity | undefined;
+  readonly who: UserInfo | undefined;
+  readonly client: Client;
   readonly signal: AbortSignal;
   readonly clock: Clock;
   /** Bound on the body. */
   readonly bodyBytes: number;
 }
 
-export function askedBy({ request, who, signal, clock, bodyBytes }: AskedBy): Asked {
+export function askedBy({ request, who, client, signal, clock, bodyBytes }: AskedBy): Asked {
   const { method = 'GET', headers } = request;
   const { path, query } = partsOf(request);
   const body = async () => {
     const bytes = await bytesOf(request, bodyBytes);
     return bytes.length === 0 ? undefined : decodeBody(bytes, headers['content-type']);
   };
-  return { method, path, query, headers, who, signal, clock, body };
+  return { method, path, query, headers, who, client, signal, clock, body };
 }
 
 export function partsOf({ url = '/' }: IncomingMessage): { path: string; query: URLSearchParams } {

@@ -3,6 +3,7 @@
 
 import createRouter from 'find-my-way';
 import type { Discovery } from '../messaging/client/discovery.ts';
+import { REVIEWS } from '../schemas/access/reviews.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { type Kind, SERVED_KINDS } from '../schemas/kinds.ts';
 import type { Answer } from './answers.ts';
@@ -10,7 +11,7 @@ import { groupDocument, groupsAnswer, resourcesDocument, versionDocument } from 
 import { resourcesFor } from './discovery/resources.ts';
 import { answerObjects } from './objects/answer.ts';
 import { answerMetrics } from './objects/metrics.ts';
-import { answerReview, REVIEWS } from './objects/reviews.ts';
+import { answerReview } from './objects/reviews.ts';
 import { unserved, type Words } from './objects/target.ts';
 import type { WatchWorld } from './objects/watch.ts';
 import { openapiIndex, openapiOf } from './openapi/documents.ts';
@@ -72,9 +73,9 @@ export function routesOf(world: WatchWorld): Routes {
   for (const path of pathsBelow('/apis/metrics.k8s.io/v1beta1').filter((one) => !one.endsWith(':part'))) {
     on(['GET'], path, (asked, words) => answerMetrics(world.client, asked, words));
   }
-  for (const review of REVIEWS) {
-    const group = review === 'selfsubjectreviews' ? 'authentication' : 'authorization';
-    on(['POST'], `/apis/${group}.k8s.io/v1/${review}`, (asked) => answerReview(asked, review));
+  for (const { kind, apiVersion, resource, namespaced } of REVIEWS) {
+    const path = `/apis/${apiVersion}${namespaced ? '/namespaces/:namespace' : ''}/${resource}`;
+    on(['POST'], path, (asked, { namespace }) => answerReview(asked, kind, namespace));
   }
   return async (asked) => {
     const route = router.find(asked.method as (typeof METHODS)[number], asked.path);

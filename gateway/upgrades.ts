@@ -1,8 +1,7 @@
 // A request that wants to leave HTTP, for a stream into a pod: who asks is known and may, as with any other.
 import type { Client } from '../messaging/client/index.ts';
-import { askerOf } from './impersonation.ts';
 import { unserved } from './objects/target.ts';
-import { checkPermission } from './permission.ts';
+import { authorizeRequest } from './permission.ts';
 import { partsOf } from './request.ts';
 import type { Duplex, IncomingMessage, TLSSocket } from './server.ts';
 import { refuseUpgrade, serveUpgrade } from './streams/index.ts';
@@ -11,7 +10,7 @@ const PATH = /^\/api\/v1\/namespaces\/([^/%]+)\/pods\/([^/%]+)\/(exec|attach|por
 
 /** `signal` ends the stream. Never rejects. */
 export async function upgrade(
-  { client, signal }: { readonly client: Client; readonly signal: AbortSignal },
+  { client: shared, signal }: { readonly client: Client; readonly signal: AbortSignal },
   request: IncomingMessage,
   connection: Duplex,
   head: Buffer,
@@ -19,7 +18,9 @@ export async function upgrade(
   const socket = connection as TLSSocket;
   try {
     const { path, query } = partsOf(request);
-    checkPermission(askerOf(request), request.method ?? 'GET', path);
+    const { client, release = () => {} } = await authorizeRequest(shared, request);
+    if (socket.destroyed) return release();
+    socket.once('close', release);
     const [, namespace, name, verb] = PATH.exec(path) ?? [];
     if (!namespace || !name || !verb) throw unserved();
     await serveUpgrade({ client, namespace, name, verb, query, signal }, request, socket, head);

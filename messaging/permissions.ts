@@ -1,16 +1,17 @@
 // What each kind of NATS user of a cluster may publish and listen to. Pure: a table that the credentials are made
 // from and that a spec reads. Hosts and administrators may do everything in the cluster's account; a node only what
-// is its own; a token only asks to join.
+// is its own; a token only asks to join; a limited user only sends API requests under its own ID.
 import { toToken } from './identity.ts';
 import { SERVICE_GROUP } from './service.ts';
 import { subjectsOf } from './subjects.ts';
+import { userInbox } from './user-subjects.ts';
 
 /** Kinds of users. */
-export type Role = 'admin' | 'host' | 'node' | 'token';
+export type Role = 'admin' | 'host' | 'node' | 'token' | 'user';
 
 export interface Member {
   readonly role: Role;
-  /** Of the host or node; of a token, its id. */
+  /** Of the host or node; of a token or a user's credential, its ID. */
   readonly name: string;
 }
 
@@ -60,6 +61,8 @@ export function permissionsOf({ role, name }: Member, cluster: string): Permissi
           inbox,
         ],
       };
+    case 'user':
+      return { publish: [subjects.user(name), inbox], subscribe: [inbox] };
     case 'token':
       return { publish: [subjects.join(name)], subscribe: [inbox] };
   }
@@ -75,5 +78,6 @@ const ASKERS = '_INBOX';
 
 /** The prefix of a user's inboxes: its own, so that nobody who may not listen to everything hears another's answers. */
 export function inboxOf({ role, name }: Member): string {
+  if (role === 'user') return userInbox(name);
   return role === 'admin' || role === 'host' ? ASKERS : `_INBOX_${role}_${toToken(name)}`;
 }

@@ -11,6 +11,11 @@ export const SUBJECTS = {
     form: 'troupe.<cluster>.api.<verb>.<plural>.<namespace>.<name>',
     about: 'The public API, a NATS micro service: JSON in, the object or a v1 Status out.',
   },
+  user: {
+    form: 'troupe.<cluster>.user.<credential>.api.<verb>.<plural>.<namespace>.<name>',
+    about:
+      'The public API for a limited credential. A host authorizes each request with RBAC and forwards it.',
+  },
   mail: {
     form: 'troupe.<cluster>.mail.<shard>.<plural>.<namespace>.<name>',
     about: "An actor's mailbox, subscribed by the host that holds the shard.",
@@ -58,7 +63,7 @@ export const SUBJECTS = {
   trust: {
     form: 'troupe.<cluster>.trust.<verb>',
     about:
-      'For administrators: `token` signs a token, `revoke` revokes a credential. Served by signing hosts.',
+      'For administrators: `token` and `user` sign a credential, `revoke` revokes one. Served by signing hosts.',
   },
   storage: {
     form: 'troupe.<cluster>.storage.<name>.<verb>',
@@ -103,6 +108,8 @@ export function subjectsOf(cluster: string) {
     all: `${root}.>`,
     api: (verb: string, id: ActorId) => `${root}.api.${verb}.${path(id)}`,
     apiVerb: (verb: string) => `${root}.api.${verb}.*.*.*`,
+    user: (credential: string) => `${root}.user.${toToken(credential)}.>`,
+    users: `${root}.user.*.>`,
     mail: (shard: number, id: ActorId) => `${root}.mail.${shard}.${path(id)}`,
     mailShard: (shard: number) => `${root}.mail.${shard}.>`,
     node: (node: string, verb: string) => `${root}.node.${toToken(node)}.${verb}`,

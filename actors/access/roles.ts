@@ -1,6 +1,56 @@
-// The actors of roles and bindings.
-import { RBAC_KINDS } from '../../schemas/access/rbac.ts';
+// The actors of roles and bindings. Only an aggregated ClusterRole acts: it keeps its rules up to date.
+import { idOfKey } from '../../messaging/identity.ts';
+import {
+  clusterRoleBindingKind,
+  clusterRoleKind,
+  type Role,
+  roleBindingKind,
+  roleKind,
+} from '../../schemas/access/rbac.ts';
+import { sameJson } from '../../schemas/same-json.ts';
+import { ViewIndex } from '../kernel/dispatch/view-index.ts';
+import { defineKind } from '../kernel/registry/define-kind.ts';
 import type { ActorDefinition } from '../kernel/registry/definition.ts';
-import { passiveActor } from '../kernel/registry/passive.ts';
+import { passiveMachine } from '../kernel/registry/passive.ts';
+import { aggregatedRules, roleIn } from './aggregation.ts';
+import { ensureDefaultRoles } from './bootstrap.ts';
+import { createPermission, escalationPrevention } from './escalation.ts';
 
-export const RBAC_DEFINITIONS: readonly ActorDefinition[] = RBAC_KINDS.map(passiveActor);
+const shared = { machine: passiveMachine, beforeRequest: ensureDefaultRoles };
+const aggregated = new ViewIndex('clusterroles', (entry) => (roleIn(entry).aggregationRule ? ['all'] : []));
+
+const ClusterRole = defineKind({
+  ...shared,
+  schema: clusterRoleKind,
+  watches: [
+    {
+      kind: clusterRoleKind,
+      actors: (_role, { view }) => [...aggregated.get(view, 'all').keys()].map(idOfKey),
+    },
+  ],
+  needsReconcile: (entry) => roleIn(entry).aggregationRule !== undefined,
+  observe({ view, context }) {
+    const role: Role = context.object;
+    const rules = role.aggregationRule && aggregatedRules(view, role);
+    if (!rules || sameJson(rules, role.rules ?? [])) return undefined;
+    return {
+      type: 'object.patch',
+      body: { rules },
+      options: { fieldManager: 'clusterrole-aggregation-controller' },
+    };
+  },
+});
+
+/** Hosts of users' kinds need this definition too, for its plugins. */
+export const RoleBinding = defineKind({
+  ...shared,
+  schema: roleBindingKind,
+  plugins: [createPermission, escalationPrevention],
+});
+
+export const RBAC_DEFINITIONS: readonly ActorDefinition[] = [
+  defineKind({ ...shared, schema: roleKind }),
+  ClusterRole,
+  RoleBinding,
+  defineKind({ ...shared, schema: clusterRoleBindingKind }),
+];

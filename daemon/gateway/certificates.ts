@@ -3,7 +3,7 @@
 // round. It is another than the one of the nats-servers: what those or the machines prove themselves with is nothing
 // here.
 import { existsSync, readFileSync } from 'node:fs';
-import { ADMINISTRATORS } from '../../gateway/permission.ts';
+import { ADMINISTRATORS } from '../../schemas/access/user.ts';
 import {
   type Certified,
   derivedAuthority,

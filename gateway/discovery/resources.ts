@@ -1,5 +1,7 @@
 // What the API consists of: the kinds of the cluster, what beside them can be asked of them, and the reviews and
 // metrics that no object stands for. One table, from which every form of discovery is made.
+
+import { REVIEWS } from '../../schemas/access/reviews.ts';
 import { resourceOf } from '../../schemas/kind.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { METRICS_VERSION } from '../../schemas/usage.ts';
@@ -44,17 +46,16 @@ const PARTS: Readonly<Record<string, Readonly<Record<string, Part>>>> = {
   },
 };
 
-const review = (kind: string): Resource => ({
-  name: `${kind.toLowerCase()}s`,
-  singularName: kind.toLowerCase(),
-  namespaced: false,
-  kind,
-  verbs: ['create'],
-});
+const reviews = (groupVersion: string): [string, Resource[]] => [
+  groupVersion,
+  REVIEWS.filter(({ apiVersion }) => apiVersion === groupVersion).map(({ kind, resource, namespaced }) => {
+    return { name: resource, singularName: kind.toLowerCase(), namespaced, kind, verbs: ['create'] };
+  }),
+];
 
 const OTHERS: readonly (readonly [string, readonly Resource[]])[] = [
-  ['authentication.k8s.io/v1', [review('SelfSubjectReview')]],
-  ['authorization.k8s.io/v1', [review('SelfSubjectAccessReview'), review('SelfSubjectRulesReview')]],
+  reviews('authentication.k8s.io/v1'),
+  reviews('authorization.k8s.io/v1'),
   [
     METRICS_VERSION,
     [

@@ -1,6 +1,7 @@
 // Who answers a request about objects: by its method, and by what its path names.
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Answer } from '../answers.ts';
+import { isWatch } from '../attributes.ts';
 import type { Asked } from '../request.ts';
 import { deleteCollection, deleteObject } from './delete.ts';
 import { answerPart } from './parts.ts';
@@ -11,8 +12,8 @@ import { type WatchWorld, watchObjects } from './watch.ts';
 import { createObject, replaceObject } from './write.ts';
 
 export async function answerObjects(world: WatchWorld, asked: Asked, words: Words): Promise<Answer> {
-  const { client, limits } = world;
-  const { method, query } = asked;
+  const { limits } = world;
+  const { client, method, query } = asked;
   const target = await targetOf(words, client.kinds);
   if (target.part !== '') return answerPart(client, asked, target, limits);
   if (target.id.name !== '') {
@@ -21,9 +22,8 @@ export async function answerObjects(world: WatchWorld, asked: Asked, words: Word
     if (method === 'PATCH') return patchObject(client, asked, target, limits);
     if (method === 'DELETE') return deleteObject(client, asked, target);
   } else {
-    const isWatch = ['true', '1'].includes(query.get('watch') ?? '');
     if (method === 'GET')
-      return isWatch ? watchObjects(world, asked, target) : listObjects(client, asked, target);
+      return isWatch(query) ? watchObjects(world, asked, target) : listObjects(client, asked, target);
     if (method === 'POST') return createObject(client, asked, target);
     if (method === 'DELETE') return deleteCollection(client, asked, target, limits);
   }

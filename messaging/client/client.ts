@@ -78,13 +78,13 @@ export class Client implements AsyncDisposable {
   readonly #facts = new Set<FactStream>();
 
   constructor(options: ClientOptions) {
-    const { bus, clock, random, cluster, requestTimeoutMs = CLIENT_LIMITS.requestMs } = options;
+    const { clock, cluster, requestTimeoutMs = CLIENT_LIMITS.requestMs } = options;
     this.cluster = cluster;
     this.clock = clock;
     const { signal } = this.#closing;
     const { onRepeat = () => {}, onWarning = () => {} } = options;
     const subjects = subjectsOf(cluster);
-    this.#requester = { bus, clock, random, subjects, requestTimeoutMs, onRepeat, onWarning, signal };
+    this.#requester = { ...options, subjects, requestTimeoutMs, onRepeat, onWarning, signal };
     this.kinds = new Discovery(this.#requester);
     this.#streams = new PodStreams(this.#requester);
     this.door = new Door(this.#requester);

@@ -34,6 +34,11 @@ export class Door {
     this.#requester = requester;
   }
 
+  /** @internal */
+  get requester(): Requester {
+    return this.#requester;
+  }
+
   /** Sends a request, retrying while no host responds. Throws the error that the cluster returns. */
   ask(
     verb: string,

@@ -1,5 +1,6 @@
 // The types of the built-in kinds, and the looser forms of them that writes accept.
 
+import type { Role, RoleBinding } from '../../schemas/access/rbac.ts';
 import type { HorizontalPodAutoscaler } from '../../schemas/autoscaler/spec.ts';
 import type { ConfigMap } from '../../schemas/config-map.ts';
 import type { CustomResourceDefinition } from '../../schemas/custom/definition.ts';
@@ -66,6 +67,10 @@ export interface Kinds {
   pods: Pod;
   podtemplates: PodTemplateObject;
   priorityclasses: PriorityClass;
+  roles: Role;
+  clusterroles: Role;
+  rolebindings: RoleBinding;
+  clusterrolebindings: RoleBinding;
   replicasets: ReplicaSet;
   replicationcontrollers: ReplicationController;
   resourcequotas: ResourceQuota;

@@ -1,12 +1,15 @@
 // One request to the public door, repeated while repeating can help: the same message with the same
 // Troupe-Id, so that the cluster does it once however often it arrives. It never repeats what was refused.
 
+import type { UserInfo } from '../../schemas/access/user.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { ACCESS_VERB } from '../access.ts';
 import { answerOf, encode, HEADER } from '../envelope.ts';
 import { checkPoint } from '../history.ts';
 import type { ActorId } from '../identity.ts';
 import type { Bus, Clock, Headers, Message, Random } from '../ports.ts';
 import type { Subjects } from '../subjects.ts';
+import { userHeader } from '../user-header.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { question } from './question.ts';
 
@@ -15,6 +18,7 @@ export interface Requester {
   readonly clock: Clock;
   readonly random: Random;
   readonly subjects: Subjects;
+  readonly onBehalfOf?: UserInfo;
   readonly requestTimeoutMs: number;
   readonly onRepeat: (reason: TroupeError) => void;
   /** Told of whatever an answer warns of. */
@@ -41,8 +45,9 @@ export interface ApiAnswer {
 const EMPTY = new Uint8Array(0);
 
 /** The headers of a request: its id, and the options that are set. */
-export function requestHeaders(random: Random, options: object | undefined): Headers {
+export function requestHeaders({ random, onBehalfOf }: Requester, options: object | undefined): Headers {
   const headers: Record<string, string> = { [HEADER.id]: random.uuid(), [HEADER.from]: 'client' };
+  if (onBehalfOf) headers[HEADER.user] = userHeader(onBehalfOf);
   if (options) checkPoint(options);
   const text = options && JSON.stringify(options);
   if (text && text !== '{}') headers[HEADER.options] = text;
@@ -53,10 +58,10 @@ export function requestHeaders(random: Random, options: object | undefined): Hea
 export async function ask(requester: Requester, request: ApiRequest): Promise<ApiAnswer> {
   const { bus, clock, random, subjects, requestTimeoutMs, signal } = requester;
   const subject = subjects.api(request.verb, request.id);
-  const headers = requestHeaders(random, request.options);
+  const headers = requestHeaders(requester, request.options);
   const data = request.body === undefined ? EMPTY : encode(request.body);
   const endsAt = clock.monotonic() + requestTimeoutMs;
-  const isRead = request.verb === 'get' || request.verb === 'list';
+  const isRead = request.verb === 'get' || request.verb === 'list' || request.verb === ACCESS_VERB;
   let unsure = false;
   /** What the last attempt that was answered was told. */
   let told: TroupeError | undefined;

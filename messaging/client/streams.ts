@@ -16,7 +16,7 @@ export async function openVerb(
 ): Promise<ByteStream> {
   const { bus, clock, random, subjects, requestTimeoutMs } = requester;
   const { up, down } = STREAM_CHANNELS[verb];
-  const headers = requestHeaders(random, undefined);
+  const headers = requestHeaders(requester, undefined);
   const endsAt = clock.monotonic() + requestTimeoutMs;
   for (let attempt = 0; ; attempt += 1) {
     try {

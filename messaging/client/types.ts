@@ -2,6 +2,7 @@
 export type { Fact } from '../fact.ts';
 export type { ChangeCause, FieldChange, ObjectChange, ObjectHistory, PointInTime } from '../history.ts';
 
+import type { UserInfo } from '../../schemas/access/user.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PointInTime } from '../history.ts';
@@ -14,6 +15,8 @@ export interface ClientOptions {
   readonly random: Random;
   /** Name of the cluster, as in its subjects. */
   readonly cluster: string;
+  /** @internal For the gateway: the authorized user that writes are attributed to. */
+  readonly onBehalfOf?: UserInfo;
   /** Timeout of one request, including retries. Default 30,000. */
   readonly requestTimeoutMs?: number;
   /** Called for each warning about an accepted request, such as an unknown field. */

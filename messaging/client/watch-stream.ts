@@ -25,7 +25,7 @@ export async function* watchStream(
   id: ActorId,
   criteria: WatchCriteria,
 ): AsyncGenerator<WatchEvent> {
-  const { bus, clock, random, subjects, signal } = requester;
+  const { bus, clock, subjects, signal } = requester;
   const { labelSelector, fieldSelector, resourceVersion } = criteria;
   const options = { labelSelector, fieldSelector, resourceVersion };
   const either = anyOf(signal, criteria.signal);
@@ -40,7 +40,7 @@ export async function* watchStream(
   let answerer: string | undefined;
   try {
     const answers = bus.stream(subjects.api('watch', id), EMPTY, {
-      headers: requestHeaders(random, options),
+      headers: requestHeaders(requester, options),
       idleMs: CLIENT_LIMITS.watchIdleMs,
       signal: any.signal,
     });

@@ -16,6 +16,7 @@ import type {
   Subscription,
 } from '../ports.ts';
 import { serveOver } from '../service.ts';
+import { credentialOfInbox } from '../user-subjects.ts';
 import { type Link, nobody, offline } from './link.ts';
 import { isStrayAck } from './publish-ack.ts';
 import { forbidden, fromWire, statusOf, toWire } from './wire.ts';
@@ -105,6 +106,8 @@ export class NatsBus implements Bus {
     checkPattern(subject);
     const link = this.#link;
     if (link.status === 'closed') throw offline(subject);
+    if (link.credential && credentialOfInbox(subject) !== link.credential)
+      throw forbidden('subscribe', subject, '. A limited credential can watch objects instead.');
     const subscription = link.subscribe(subject, {
       queue: options.queue,
       callback: (error, message) => {

@@ -11,6 +11,7 @@ import {
 } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { BusStatus, Clock, Headers, Random, Trace } from '../ports.ts';
+import { asUserSubject, credentialOfInbox } from '../user-subjects.ts';
 import { Company } from './company.ts';
 import type { NatsOptions } from './options.ts';
 import { Pulse } from './pulse.ts';
@@ -26,6 +27,8 @@ export class Link {
   readonly clock: Clock;
   readonly random: Random;
   readonly trace: Trace;
+  /** The ID of the limited credential that this connection uses, if any. */
+  readonly credential: string | undefined;
   readonly #inboxPrefix: string;
   readonly #mux: ReplyMux;
   readonly #listeners = new Set<(status: BusStatus) => void>();
@@ -56,6 +59,7 @@ export class Link {
     this.#isBorrowed = options.connection !== undefined;
     this.#events = connection.status();
     this.#inboxPrefix = options.inboxPrefix ?? '_INBOX';
+    this.credential = credentialOfInbox(this.#inboxPrefix);
     this.#pulse = new Pulse(connection, options.clock, () => this.#leave('is not responding'));
     this.#company = new Company(options.clock, () => this.#leave('has lost contact with its peers'));
     this.#mux = new ReplyMux(connection, options.clock, this.newInbox());
@@ -96,8 +100,9 @@ export class Link {
     return `${this.#inboxPrefix}.${secretToken()}`;
   }
 
-  /** Routes JetStream requests and KV writes to the configured domain or API prefix (ADR-19). */
+  /** Routes a limited user's requests under its ID, and JetStream's to the configured domain or prefix (ADR-19). */
   route(subject: string): string {
+    if (this.credential) return asUserSubject(subject, this.credential);
     const prefix = this.#jsPrefix;
     if (prefix === undefined || prefix === '$JS.API') return subject;
     if (subject.startsWith('$JS.API.')) return prefix + subject.slice('$JS.API'.length);

@@ -15,7 +15,7 @@ import { STREAM_LIMITS, type StreamLimits } from './limits.ts';
 import { ByteStream } from './stream.ts';
 
 /** In an opening: this side will come to a meeting. */
-const WANTED = 'meet';
+export const WANTED = 'meet';
 
 export interface OpenOptions {
   readonly bus: Bus;

@@ -5,6 +5,7 @@ import { subjectsOf } from '../../../messaging/subjects.ts';
 import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
+import { RoleBinding } from '../../access/roles.ts';
 import { Host } from '../../kernel/host.ts';
 import type { HostOptions } from '../../kernel/host-options.ts';
 import { KERNEL_LIMITS } from '../../kernel/limits.ts';
@@ -47,7 +48,7 @@ export async function startKindHosts({
     for (const definition of definitions) {
       const opened = await openBuckets(shared);
       await publish(definition, shared, opened.settled.shards);
-      const known = [...KINDS.map(passiveActor), definition];
+      const known = [...KINDS.map(passiveActor), RoleBinding, definition];
       const own = { definitions: known, hostedKind: definition.kind.plural, sharedRule: garbageCollection() };
       hosts.unshift(await Host.start({ ...shared, ...own, view: view ?? hosts[0]?.view }, opened));
     }

@@ -173,6 +173,8 @@ export class Door {
         return { value: await writeNodeEvent(this.options.events, node, asked) };
       }
     }
+    const preparing = host.registry.get(kind.plural)?.beforeRequest?.(host);
+    if (preparing) await preparing;
     switch (address.verb) {
       case 'get':
         return isPast

@@ -163,6 +163,8 @@ export interface ActorDefinition {
   readonly claim?: Claim;
   /** Rejects the deletion of a protected object; throws FORBIDDEN. */
   readonly checkDelete?: (object: KubeObject) => void;
+  /** Awaited before each API request about this kind. */
+  readonly beforeRequest?: (host: VerbHost) => Promise<void>;
   /** API verbs that this kind supports in addition to the standard ones. */
   readonly verbs?: Readonly<Record<string, OwnVerb>>;
   /** A user's kind: its actors run in the services that host it, and `crd` publishes it to the cluster. */

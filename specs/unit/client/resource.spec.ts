@@ -14,6 +14,7 @@ import type * as discovery from 'kubernetes-types/discovery/v1.js';
 import type * as networking from 'kubernetes-types/networking/v1.js';
 import type { Ingress, IngressClass } from 'kubernetes-types/networking/v1.js';
 import type * as policy from 'kubernetes-types/policy/v1.js';
+import type * as rbac from 'kubernetes-types/rbac/v1.js';
 import type * as scheduling from 'kubernetes-types/scheduling/v1.js';
 import type * as storage from 'kubernetes-types/storage/v1.js';
 import { type Cluster, type Kinds, type Manifest, startCluster } from 'troupe';
@@ -72,6 +73,10 @@ test('every built-in kind has a handle, which accepts the type from kubernetes-t
     poddisruptionbudgets: {} as policy.PodDisruptionBudget,
     pods: {} as core.Pod,
     priorityclasses: {} as scheduling.PriorityClass,
+    roles: {} as rbac.Role,
+    clusterroles: {} as rbac.ClusterRole,
+    rolebindings: {} as rbac.RoleBinding,
+    clusterrolebindings: {} as rbac.ClusterRoleBinding,
     replicasets: {} as apps.ReplicaSet,
     secrets: {} as core.Secret,
     serviceaccounts: {} as core.ServiceAccount,

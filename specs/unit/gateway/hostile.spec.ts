@@ -26,7 +26,7 @@ afterAll(async () => {
 
 const ask: ClusterGateway['ask'] = (...asked) => gateway.ask(...asked);
 
-test('only administrators may; others hear who they are, and nobody hears whether it lives', async () => {
+test('a user without roles can only review itself, and health checks are public', async () => {
   const { authority } = gateway;
   const nobody = await ask('GET', PODS, { as: null });
   expect([nobody.status, nobody.value.reason]).toEqual([401, 'Unauthorized']);
@@ -51,8 +51,9 @@ test('only administrators may; others hear who they are, and nobody hears whethe
   const path = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
   const who = await ask('POST', path, { as: user, body: { kind: 'SelfSubjectReview' } });
   expect(who.value.status.userInfo).toEqual({ username: 'ann', groups: ['dev', 'system:authenticated'] });
+  const body = { spec: { resourceAttributes: { verb: 'list', resource: 'pods' } } };
   const access = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
-  expect((await ask('POST', access, { as: user, body: {} })).value.status.allowed).toBe(false);
+  expect((await ask('POST', access, { as: user, body })).value.status.allowed).toBe(false);
 });
 
 test('who asks as somebody else may what that one may, and only administrators do', async () => {

@@ -1,0 +1,91 @@
+// The RBAC authorizer of both APIs. Bindings are indexed by namespace and subject from the first use on, so a decision
+// reads only the user's own bindings. An administrator's request reads nothing.
+import { keyOf } from '../../messaging/identity.ts';
+import { type Attributes, denial } from '../../schemas/access/attributes.ts';
+import type { PolicyRule, Role, RoleBinding, RoleRef } from '../../schemas/access/rbac.ts';
+import { isAdministrator, serviceAccountUser, type UserInfo } from '../../schemas/access/user.ts';
+import { summarize, ViewIndex } from '../kernel/dispatch/view-index.ts';
+import type { VerbHost } from '../kernel/registry/definition.ts';
+import type { View } from '../kernel/store/view.ts';
+import type { ViewEntry } from '../kernel/store/view-entry.ts';
+import { allows } from './rules.ts';
+
+export type PolicyHost = Pick<VerbHost, 'view' | 'bucket'>;
+
+/** A role that a binding gives to a user. */
+export interface Grant {
+  /** `RoleBinding "x/default" of Role "y"`. */
+  readonly source: string;
+  readonly roleRef: RoleRef;
+  /** Undefined if the role does not exist. */
+  readonly rules: readonly PolicyRule[] | undefined;
+}
+
+const termOf = (namespace: string, kind: string, name: string) =>
+  `${kind}/${namespace.length}/${namespace}/${name}`;
+
+function subjectTerms({ record }: ViewEntry): string[] {
+  const { subjects = [], metadata } = record.object as RoleBinding;
+  const { namespace: own = '' } = metadata;
+  return subjects.map(({ kind, name, namespace }) =>
+    kind === 'ServiceAccount'
+      ? termOf(own, 'User', serviceAccountUser(namespace || own, name).username)
+      : termOf(own, kind, name),
+  );
+}
+
+const clusterBindings = new ViewIndex('clusterrolebindings', subjectTerms);
+const bindings = new ViewIndex('rolebindings', subjectTerms);
+const rulesIn = summarize(({ record }) => (record.object as Role).rules ?? []);
+const bindingIn = summarize(({ record }) => {
+  const { kind, metadata, roleRef } = record.object as RoleBinding;
+  const name = [metadata.name, metadata.namespace].filter(Boolean).join('/');
+  return { roleRef, source: `${kind} "${name}" of ${roleRef.kind} "${roleRef.name}"` };
+});
+
+/** The rules of the role that a binding in `namespace` refers to; undefined if it does not exist. */
+export function rulesOfRole(
+  view: View,
+  { kind, name }: RoleRef,
+  namespace: string,
+): PolicyRule[] | undefined {
+  const id =
+    kind === 'Role' ? { plural: 'roles', namespace, name } : { plural: 'clusterroles', namespace: '', name };
+  const role = view.get(keyOf(id));
+  return role && rulesIn(role);
+}
+
+/** The user's roles in the whole cluster, and then those in `namespace`. */
+export function* grantsOf(view: View, { username, groups }: UserInfo, namespace = ''): Generator<Grant> {
+  for (const scope of new Set(['', namespace])) {
+    const index = scope === '' ? clusterBindings : bindings;
+    for (const term of [
+      termOf(scope, 'User', username),
+      ...groups.map((name) => termOf(scope, 'Group', name)),
+    ]) {
+      for (const entry of index.get(view, term).values()) {
+        const { source, roleRef } = bindingIn(entry);
+        yield { source, roleRef, rules: rulesOfRole(view, roleRef, scope) };
+      }
+    }
+  }
+}
+
+/** The first grant that allows the action. */
+export function grantFor(view: View, user: UserInfo, attributes: Attributes): Grant | undefined {
+  for (const grant of grantsOf(view, user, attributes.path === undefined ? attributes.namespace : ''))
+    if (grant.rules?.some((rule) => allows(rule, attributes))) return grant;
+  return undefined;
+}
+
+/** Waits until the view has everything that is stored now. */
+export async function catchUp({ view, bucket }: PolicyHost): Promise<void> {
+  await view.reach(await bucket.lastRevision());
+}
+
+/** A denial is confirmed against the store, so a new binding takes effect at once. Errors: `FORBIDDEN`. */
+export async function authorize(host: PolicyHost, user: UserInfo, attributes: Attributes): Promise<void> {
+  if (isAdministrator(user) || grantFor(host.view, user, attributes)) return;
+  await catchUp(host);
+  if (!grantFor(host.view, user, attributes)) throw denial(user, attributes);
+}

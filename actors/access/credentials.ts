@@ -1,0 +1,90 @@
+// The credentials that `troupe kubeconfig create` issues. Their records hold no secret, and no API serves them.
+import { ISSUED_TOKEN_PREFIX } from '../../messaging/access.ts';
+import { type ActorId, keyOf } from '../../messaging/identity.ts';
+import { sha256 } from '../../messaging/system/digest.ts';
+import { AUTHENTICATED, type UserInfo } from '../../schemas/access/user.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { VerbHost } from '../kernel/registry/definition.ts';
+import { keptRecord, readKept } from '../kernel/store/kept.ts';
+import type { ActorRecord } from '../kernel/store/record.ts';
+
+export const CREDENTIALS = 'usercredentials';
+const ID = /^[0-9a-f]{12}$/;
+
+export interface Credential {
+  readonly id: string;
+  readonly username: string;
+  readonly groups: readonly string[];
+  /** Epoch milliseconds. */
+  readonly issuedAt: number;
+  readonly expiresAt: number;
+  /** The SHA-256 of the bearer token in a kubeconfig. */
+  readonly tokenHash?: string;
+  /** The user key of a NATS credential. */
+  readonly publicKey?: string;
+  /** The role that was bound with it. Without a namespace, it applies in the whole cluster. */
+  readonly role?: { readonly kind: string; readonly name: string; readonly namespace?: string };
+  readonly isRevoked?: true;
+}
+
+export function credentialKey(id: string): ActorId {
+  return { plural: CREDENTIALS, namespace: '', name: id };
+}
+
+export function credentialRecord(credential: Credential): ActorRecord {
+  const metadata = { name: credential.id };
+  return keptRecord({
+    apiVersion: 'troupe.dev/v1',
+    kind: 'UserCredential',
+    metadata,
+    spec: { ...credential },
+  });
+}
+
+export function credentialIn({ object }: ActorRecord): Credential {
+  return object.spec as unknown as Credential;
+}
+
+/** A group with this credential as its only member, so that a role can end with the credential. */
+export function credentialGroup(id: string): string {
+  return `troupe:credential:${id}`;
+}
+
+export function stateOf(
+  { isRevoked, expiresAt }: Credential,
+  nowMs: number,
+): 'active' | 'expired' | 'revoked' {
+  if (isRevoked) return 'revoked';
+  return expiresAt > nowMs ? 'active' : 'expired';
+}
+
+export function tokenText(id: string, secret: string): string {
+  return `${ISSUED_TOKEN_PREFIX}${id}_${secret}`;
+}
+
+/** Errors: `UNAUTHORIZED`. */
+export async function userOfToken(host: VerbHost, token: string): Promise<UserInfo> {
+  const credential = await find(host, token.split('_', 2)[1] ?? '');
+  if (credential?.tokenHash !== sha256(token)) throw new TroupeError('UNAUTHORIZED', 'invalid bearer token');
+  return activeUser(host, credential);
+}
+
+/** For an ID that the NATS server has authenticated. Errors: `UNAUTHORIZED`. */
+export async function userOfCredential(host: VerbHost, id: string): Promise<UserInfo> {
+  const credential = await find(host, id);
+  if (!credential) throw new TroupeError('UNAUTHORIZED', `credential "${id}" does not exist`);
+  return activeUser(host, credential);
+}
+
+async function find({ view, bucket }: VerbHost, id: string): Promise<Credential | undefined> {
+  if (!ID.test(id)) return undefined;
+  const found = view.get(keyOf(credentialKey(id))) ?? (await readKept(bucket, credentialKey(id)));
+  return found && credentialIn(found.record);
+}
+
+function activeUser({ world }: VerbHost, credential: Credential): UserInfo {
+  const { id, username, groups } = credential;
+  const state = stateOf(credential, world.clock.now());
+  if (state !== 'active') throw new TroupeError('UNAUTHORIZED', `credential "${id}" is ${state}`);
+  return { username, groups: [...new Set([...groups, credentialGroup(id), AUTHENTICATED])] };
+}

@@ -1,0 +1,126 @@
+// The default roles and bindings. They grant what Kubernetes' do, for the kinds that Troupe serves.
+import {
+  type PolicyRule,
+  RBAC_API_VERSION,
+  RBAC_GROUP,
+  type Role,
+  type RoleBinding,
+} from '../../schemas/access/rbac.ts';
+import { ADMINISTRATORS, AUTHENTICATED } from '../../schemas/access/user.ts';
+import { FULL_AUTHORITY } from './rules.ts';
+
+/** With the value `false`, hosts leave a changed default alone. */
+export const AUTOUPDATE = 'rbac.authorization.kubernetes.io/autoupdate';
+
+const READ = 'get list watch';
+const WRITE = 'create delete deletecollection patch update';
+const CONNECT = 'pods/attach pods/exec pods/portforward pods/proxy services/proxy';
+
+/** By API group: kinds with a status, which `view` reads and `edit` writes. */
+const WORKLOADS = {
+  '': 'persistentvolumeclaims pods replicationcontrollers services',
+  apps: 'daemonsets deployments replicasets statefulsets',
+  autoscaling: 'horizontalpodautoscalers',
+  batch: 'cronjobs jobs',
+  'networking.k8s.io': 'ingresses',
+  policy: 'poddisruptionbudgets',
+};
+/** The other resources that `view` reads and `edit` writes. */
+const EDITABLE = {
+  '': 'configmaps events replicationcontrollers/scale serviceaccounts',
+  apps: 'deployments/scale replicasets/scale statefulsets/scale',
+  'networking.k8s.io': 'networkpolicies',
+};
+const READ_ONLY = {
+  '': 'bindings endpoints limitranges namespaces namespaces/status pods/log resourcequotas resourcequotas/status',
+  apps: 'controllerrevisions',
+  'discovery.k8s.io': 'endpointslices',
+  'metrics.k8s.io': 'nodes pods',
+};
+
+function rules(verbs: string, ...tables: Record<string, string>[]): PolicyRule[] {
+  return tables
+    .flatMap((table) => Object.entries(table))
+    .map(([group, names]) => ({ verbs: verbs.split(' '), apiGroups: [group], resources: names.split(' ') }));
+}
+
+const urls = (paths: string): PolicyRule[] => [{ verbs: ['get'], nonResourceURLs: paths.split(' ') }];
+const aggregateTo = (name: string) => ({ [`${RBAC_GROUP}/aggregate-to-${name}`]: 'true' });
+
+function head(kind: string, name: string, into?: string) {
+  const labels = { 'kubernetes.io/bootstrapping': 'rbac-defaults', ...(into && aggregateTo(into)) };
+  const metadata = { name, labels, annotations: { [AUTOUPDATE]: 'true' } };
+  return {
+    apiVersion: RBAC_API_VERSION,
+    kind,
+    metadata: kind === 'Role' ? { ...metadata, namespace: 'kube-system' } : metadata,
+  };
+}
+
+function role(name: string, granted: PolicyRule[], into?: string): Role {
+  return { ...head('ClusterRole', name, into), rules: granted };
+}
+
+function aggregated(name: string, into?: string): Role {
+  return {
+    ...head('ClusterRole', name, into),
+    aggregationRule: { clusterRoleSelectors: [{ matchLabels: aggregateTo(name) }] },
+  };
+}
+
+/** A ClusterRole with the binding that gives it to a group. */
+function bound(name: string, group: string, granted: PolicyRule[]): [Role, RoleBinding] {
+  const roleRef = { apiGroup: RBAC_GROUP, kind: 'ClusterRole', name };
+  const subjects = [{ apiGroup: RBAC_GROUP, kind: 'Group', name: group }];
+  return [role(name, granted), { ...head('ClusterRoleBinding', name), roleRef, subjects }];
+}
+
+/** In stages: an aggregated role comes after the roles that it selects. */
+export function defaultRoles(): (Role | RoleBinding)[][] {
+  const withStatus = rules(READ, WORKLOADS).map((rule) => ({
+    ...rule,
+    resources: rule.resources!.flatMap((name) => [name, `${name}/status`]),
+  }));
+  const edit = [
+    ...rules(WRITE, WORKLOADS, EDITABLE),
+    ...rules(`${READ} ${WRITE}`, { '': `${CONNECT} secrets`, 'coordination.k8s.io': 'leases' }),
+    ...rules('create', { '': 'pods/eviction serviceaccounts/token' }),
+    ...rules('impersonate', { '': 'serviceaccounts' }),
+  ];
+  const admin = [
+    ...rules(`${READ} ${WRITE}`, { [RBAC_GROUP]: 'rolebindings roles' }),
+    ...rules('create', { 'authorization.k8s.io': 'localsubjectaccessreviews' }),
+  ];
+  const reviews = (authentication: string, authorization: string) =>
+    rules('create', { 'authentication.k8s.io': authentication, 'authorization.k8s.io': authorization });
+  const info = '/healthz /livez /readyz /version /version/';
+  const reader = {
+    ...rules(READ, { '': 'configmaps' })[0],
+    resourceNames: ['extension-apiserver-authentication'],
+  };
+  return [
+    [
+      ...bound('cluster-admin', ADMINISTRATORS, FULL_AUTHORITY),
+      ...bound(
+        'system:basic-user',
+        AUTHENTICATED,
+        reviews('selfsubjectreviews', 'selfsubjectaccessreviews selfsubjectrulesreviews'),
+      ),
+      ...bound(
+        'system:discovery',
+        AUTHENTICATED,
+        urls(`/api /api/* /apis /apis/* /openapi /openapi/* ${info}`),
+      ),
+      ...bound('system:public-info-viewer', AUTHENTICATED, urls(info)),
+      ...bound('system:monitoring', 'system:monitoring', urls('/healthz /livez /metrics /readyz')),
+      role('system:auth-delegator', reviews('tokenreviews', 'subjectaccessreviews')),
+      role('system:aggregate-to-view', [...withStatus, ...rules(READ, EDITABLE, READ_ONLY)], 'view'),
+      role('system:aggregate-to-edit', edit, 'edit'),
+      role('system:aggregate-to-admin', admin, 'admin'),
+      { ...head('Role', 'extension-apiserver-authentication-reader'), rules: [reader] },
+    ],
+    [aggregated('view', 'edit')],
+    [aggregated('edit', 'admin')],
+    [aggregated('admin')],
+  ];
+}

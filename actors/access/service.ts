@@ -1,0 +1,110 @@
+// A host's two subscriptions for access control: the checks and reviews of gateways, and the requests of limited NATS
+// credentials. Requests of administrators pass through neither.
+import { ACCESS_VERB, type AccessCheck, type ReviewRequest } from '../../messaging/access.ts';
+import { asTroupeError, decode, encode, respondError } from '../../messaging/envelope.ts';
+import type { Message } from '../../messaging/ports.ts';
+import { SERVICE_GROUP } from '../../messaging/service.ts';
+import { STREAM_CHANNELS } from '../../messaging/stream/index.ts';
+import { parseApi } from '../../messaging/subjects.ts';
+import { parseUserSubject, userInbox } from '../../messaging/user-subjects.ts';
+import type { UserInfo } from '../../schemas/access/user.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { endOf } from '../kernel/api/door.ts';
+import type { Host } from '../kernel/host.ts';
+import { authenticate, impersonate } from './authentication.ts';
+import { authorize } from './authorizer.ts';
+import { ensureDefaultRoles } from './bootstrap.ts';
+import { review } from './reviews.ts';
+import { relayStream } from './stream-relay.ts';
+import { authorizedRequest } from './user-requests.ts';
+
+/** Counted for each pending request in addition to its body, which also bounds their number. */
+const OVERHEAD_BYTES = 4_096;
+
+export class AccessService {
+  private readonly host: Host;
+  private pendingBytes = 0;
+
+  constructor(host: Host) {
+    this.host = host;
+  }
+
+  /** Serves until the host stops. */
+  start(): void {
+    const { world, subjects, stopped } = this.host;
+    const serve = (subject: string, handle: (message: Message) => Promise<void>) => {
+      const onError = (error: unknown) =>
+        world.trace.log('warn', 'failed to send a response', { message: String(error) });
+      const open = world.bus.subscribe(subject, (message) => void handle(message).catch(onError), {
+        queue: SERVICE_GROUP,
+      });
+      stopped.addEventListener('abort', () => open.unsubscribe());
+    };
+    serve(subjects.apiVerb(ACCESS_VERB), (message) => this.serveGateway(message));
+    serve(subjects.users, (message) => this.serveUser(message));
+  }
+
+  private async serveGateway(message: Message): Promise<void> {
+    try {
+      message.respond(encode(await this.admitted(message, () => this.answer(message))));
+    } catch (error) {
+      respondError(message, asTroupeError(error));
+    }
+  }
+
+  private async answer({ subject, data }: Message): Promise<object> {
+    const operation = parseApi(subject).plural;
+    const body = decode(data) ?? {};
+    if (operation === 'check') return this.check(body);
+    if (operation !== 'review')
+      throw new TroupeError('BAD_REQUEST', `unknown access operation "${operation}"`);
+    await ensureDefaultRoles(this.host);
+    return review(this.host, body as ReviewRequest);
+  }
+
+  private async check(request: AccessCheck): Promise<UserInfo> {
+    const { host } = this;
+    const own = request.user ?? (await authenticate(host, request.token ?? '')).user;
+    await ensureDefaultRoles(host);
+    const user = request.impersonate ? await impersonate(host, own, request.impersonate) : own;
+    if (request.attributes) await authorize(host, user, request.attributes);
+    return user;
+  }
+
+  private async serveUser(message: Message): Promise<void> {
+    const { world, stopped } = this.host;
+    const { credential, subject } = parseUserSubject(message.subject);
+    // NATS does not check reply subjects, and the host would publish there with its own permissions.
+    if (message.reply !== undefined && !message.reply.startsWith(`${userInbox(credential)}.`)) return;
+    let verb = '';
+    const isStream = () => Object.hasOwn(STREAM_CHANNELS, verb);
+    try {
+      if (subject !== undefined) verb = parseApi(subject).verb;
+      const request = await this.admitted(message, () => authorizedRequest(this.host, message));
+      if (!isStream()) world.bus.publish(request.subject, request.data, request.headers, message.reply);
+      else if (message.reply !== undefined) await relayStream(world, request, message, stopped);
+    } catch (error) {
+      if (isStream() || verb === 'watch') message.respond(new Uint8Array(), endOf(asTroupeError(error)));
+      else respondError(message, asTroupeError(error));
+    }
+  }
+
+  /** Bounds the pending work. A host that may have missed a revocation decides nothing. */
+  private async admitted<T>({ data }: Message, work: () => Promise<T>): Promise<T> {
+    const { isHeard, view, name, limits } = this.host;
+    if (!isHeard || !view.isWhole)
+      throw new TroupeError('UNAVAILABLE', `host "${name}" was paused or disconnected: retry the request`);
+    const bytes = data.length + OVERHEAD_BYTES;
+    if (this.pendingBytes + bytes > limits.requestBytes)
+      throw new TroupeError(
+        'TOO_MANY_REQUESTS',
+        'too many requests are waiting for authorization; try again later',
+      );
+    this.pendingBytes += bytes;
+    try {
+      return await work();
+    } finally {
+      this.pendingBytes -= bytes;
+    }
+  }
+}

@@ -1,0 +1,65 @@
+// Relays the frames of a log, exec, attach or port-forward stream between a limited user and a node. A permission for
+// the nodes' stream subjects would expose the streams of all users, so the user stays on its own inbox. Flow control
+// is end to end, and the relay buffers nothing.
+import { HEADER } from '../../messaging/envelope.ts';
+import type { Message, Subscription, Timer, World } from '../../messaging/ports.ts';
+import { WANTED } from '../../messaging/stream/ends.ts';
+import { toMessage } from '../../messaging/stream/frame.ts';
+import { STREAM_LIMITS } from '../../messaging/stream/limits.ts';
+import { meetingOf } from '../../messaging/subjects.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+
+type Frame = Pick<Message, 'data' | 'headers'>;
+
+/** Sends `request`, and resolves when either side ends the stream. Rejects with an error to tell the user. */
+export async function relayStream(
+  { bus, clock }: World,
+  request: Frame & { readonly subject: string },
+  user: Message,
+  signal: AbortSignal,
+): Promise<void> {
+  const cleanups: (() => void)[] = [];
+  const keep = (subscription: Subscription) => cleanups.push(() => subscription.unsubscribe());
+  let silence: Timer | undefined;
+  const relay = (end: () => void, fail: (error: TroupeError) => void) => {
+    let up: string | undefined;
+    const expectNode = () => {
+      silence?.cancel();
+      silence = clock.after(STREAM_LIMITS.silenceMs, () =>
+        fail(new TroupeError('STREAM_BROKEN', 'the node of the pod is not responding')),
+      );
+    };
+    const toNode = ({ data, headers }: Frame) => {
+      if (up) bus.publish(up, data, headers);
+      if (HEADER.end in headers) end();
+    };
+    const fromNode = ({ data, headers: { [HEADER.meeting]: place, ...headers } }: Frame) => {
+      expectNode();
+      const meeting = meetingOf(request.subject, place);
+      if (meeting) {
+        if (!up) keep(bus.subscribe(meeting.down, fromNode));
+        up = meeting.up;
+        toNode(toMessage({ type: 'alive', last: 0 }));
+      }
+      user.respond(data, headers);
+      if (HEADER.end in headers) end();
+    };
+    const headers = { ...request.headers, [HEADER.meeting]: WANTED };
+    const channel = bus.channel(request.subject, request.data, headers, fromNode, fail);
+    const stop = () => fail(new TroupeError('STREAM_BROKEN', 'the host that relays the stream is stopping'));
+    signal.addEventListener('abort', stop);
+    cleanups.push(
+      () => channel.close(),
+      () => signal.removeEventListener('abort', stop),
+    );
+    keep(bus.subscribe(`${user.reply}.in`, toNode));
+    expectNode();
+    channel.send();
+  };
+  try {
+    await new Promise<void>(relay);
+  } finally {
+    silence?.cancel();
+    for (const cleanup of cleanups) cleanup();
+  }
+}

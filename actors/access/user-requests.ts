@@ -1,0 +1,48 @@
+// Authorizes a request of a limited NATS credential, and builds the request that is forwarded to the NATS API.
+import { HEADER } from '../../messaging/envelope.ts';
+import type { Message } from '../../messaging/ports.ts';
+import { parseApi } from '../../messaging/subjects.ts';
+import { userHeader } from '../../messaging/user-header.ts';
+import { parseUserSubject } from '../../messaging/user-subjects.ts';
+import { DISCOVERY } from '../../schemas/discovery.ts';
+import { apiOptionsOf } from '../kernel/api/requests.ts';
+import { withJsonBody } from '../kernel/api/yaml-body.ts';
+import type { Host } from '../kernel/host.ts';
+import { servedKind, unknownKind } from '../kernel/registry/discovery.ts';
+import { authorize, catchUp } from './authorizer.ts';
+import { ensureDefaultRoles } from './bootstrap.ts';
+import { userOfCredential } from './credentials.ts';
+import { permissionsFor } from './nats-verbs.ts';
+
+/** The user's other headers are dropped. */
+const PASSED_HEADERS = [HEADER.options, HEADER.timeout, HEADER.window, HEADER.traceparent];
+
+/** Errors: `UNAUTHORIZED`, `FORBIDDEN`, `BAD_REQUEST`, `UNSUPPORTED`. */
+export async function authorizedRequest(
+  host: Host,
+  given: Message,
+): Promise<Pick<Message, 'subject' | 'data' | 'headers'>> {
+  const { credential, subject } = parseUserSubject(given.subject);
+  const user = await userOfCredential(host, credential);
+  await ensureDefaultRoles(host);
+  if (subject === undefined) {
+    await authorize(host, user, { verb: 'get', path: '/version' });
+    return { subject: `$SRV.INFO.troupe-${host.cluster}`, data: new Uint8Array(), headers: {} };
+  }
+  const address = parseApi(subject);
+  const { verb, plural } = address;
+  const message = withJsonBody(given);
+  if (plural === DISCOVERY && verb === 'get') await authorize(host, user, { verb, path: '/apis' });
+  else {
+    if (!servedKind(host.registry, plural)) await catchUp(host);
+    const kind = servedKind(host.registry, plural);
+    if (!kind) throw unknownKind(plural);
+    for (const permission of permissionsFor(kind, address, apiOptionsOf(verb, message), message.data))
+      await authorize(host, user, permission);
+  }
+  const headers: Record<string, string> = { [HEADER.user]: userHeader(user) };
+  for (const name of PASSED_HEADERS) if (message.headers[name]) headers[name] = message.headers[name];
+  // A repeated ID is answered with the stored object, so a user must not be able to repeat another's.
+  if (message.headers[HEADER.id]) headers[HEADER.id] = `${credential}/${message.headers[HEADER.id]}`;
+  return { subject: host.subjects.api(verb, address), data: message.data, headers };
+}

@@ -1,0 +1,48 @@
+// Derives what a request must be authorized for from its method and URL, before it is routed. Every user may get
+// `/api/*` as a non-resource URL, so a path that the router could read differently is refused.
+import { type Attributes, selectedName, withOwnNamespace } from '../schemas/access/attributes.ts';
+import { TroupeError } from '../schemas/errors.ts';
+
+const VERBS: Readonly<Record<string, string>> = { HEAD: 'get', POST: 'create', PUT: 'update' };
+/** A WebSocket opens with GET, but read access must not allow running commands. */
+const CONNECTIONS = ['exec', 'attach', 'portforward'];
+
+/** Errors: `BAD_REQUEST`. */
+export function unescaped(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    throw new TroupeError('BAD_REQUEST', `invalid URL escape in ${JSON.stringify(text)}`);
+  }
+}
+
+/** Errors: `BAD_REQUEST` for an ambiguous path. */
+export function attributesOf(method: string, path: string, query: URLSearchParams): Attributes {
+  const segments = path.replace(/\/$/, '').split('/').slice(1).map(unescaped);
+  const [root, ...rest] = segments;
+  const group = root === 'apis' ? rest.shift() : '';
+  const words = root === 'api' || root === 'apis' ? rest.slice(1) : [];
+  const isOwnPart = words.length === 3 && ['status', 'finalize'].includes(words[2]!);
+  const namespace = words[0] === 'namespaces' && words.length > 2 && !isOwnPart ? words.splice(0, 2)[1] : '';
+  // What follows a subresource is a path on the target of a proxy.
+  const [resource, name, subresource, ...tail] = words;
+  const isAmbiguous =
+    !/^\/[^#]*$/.test(path) ||
+    segments.some((segment) => segment === '.' || segment === '..') ||
+    segments.slice(0, segments.length - tail.length).some((segment) => !/^[^/%]+$/.test(segment));
+  if (isAmbiguous) throw new TroupeError('BAD_REQUEST', `invalid path ${JSON.stringify(path)}`);
+  if (!resource) return { verb: method.toLowerCase(), path: `/${segments.join('/')}` };
+  const verb = VERBS[method] ?? method.toLowerCase();
+  const target = { verb, group, resource, subresource, namespace, name };
+  if (!group && CONNECTIONS.includes(subresource ?? '')) target.verb = 'create';
+  if (!name && verb === 'delete') target.verb = 'deletecollection';
+  if (!name && verb === 'get') {
+    target.verb = isWatch(query) ? 'watch' : 'list';
+    target.name = selectedName(query.get('fieldSelector'));
+  }
+  return withOwnNamespace(target);
+}
+
+export function isWatch(query: URLSearchParams): boolean {
+  return ['true', '1'].includes(query.get('watch')?.toLowerCase() ?? '');
+}
