@@ -9,7 +9,6 @@ import { keptRecord, readKept } from '../kernel/store/kept.ts';
 import type { ActorRecord } from '../kernel/store/record.ts';
 
 export const CREDENTIALS = 'usercredentials';
-const ID = /^[0-9a-f]{12}$/;
 
 export interface Credential {
   readonly id: string;
@@ -25,6 +24,10 @@ export interface Credential {
   /** The role that was bound with it. Without a namespace, it applies in the whole cluster. */
   readonly role?: { readonly kind: string; readonly name: string; readonly namespace?: string };
   readonly isRevoked?: true;
+}
+
+export function isCredentialId(id: unknown): id is string {
+  return typeof id === 'string' && /^[0-9a-f]{12}$/.test(id);
 }
 
 export function credentialKey(id: string): ActorId {
@@ -77,7 +80,7 @@ export async function userOfCredential(host: VerbHost, id: string): Promise<User
 }
 
 async function find({ view, bucket }: VerbHost, id: string): Promise<Credential | undefined> {
-  if (!ID.test(id)) return undefined;
+  if (!isCredentialId(id)) return undefined;
   const found = view.get(keyOf(credentialKey(id))) ?? (await readKept(bucket, credentialKey(id)));
   return found && credentialIn(found.record);
 }

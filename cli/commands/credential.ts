@@ -96,7 +96,9 @@ function list(session: Session, directory: string, flags: CredentialFlags): Prom
 /** Those that joined, and those that were revoked; whoever joined anew is there once more. */
 async function rowsOf(bucket: Bucket, now: number): Promise<Row[]> {
   const members = (await listKept(bucket, 'members')).map(memberOf);
-  const revoked = (await listKept(bucket, 'revocations')).flatMap(revokedIn);
+  const revoked = (await listKept(bucket, 'revocations'))
+    .flatMap(revokedIn)
+    .filter(({ role }) => role !== 'user');
   const rows: Row[] = [
     ...members.map(({ role, name, signs = false, expiresAt }) => {
       return { role, name, signs, expiresAt, state: expiresAt <= now ? 'expired' : 'good' } as const;

@@ -1,41 +1,139 @@
-// `troupe kubeconfig`: the way to the cluster for kubectl and whatever else speaks Kubernetes' API.
-import { readFileSync } from 'node:fs';
+// `troupe kubeconfig`: prints the administrator's kubeconfig, and issues, lists and revokes credentials for users.
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
+import { stateOf } from '../../actors/access/credentials.ts';
 import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
-import { placeOf } from '../../daemon/place.ts';
+import { UserCredentials } from '../../daemon/user-credentials.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { timestamp } from '../../schemas/time.ts';
+import { adminKubeconfig } from '../access/admin-kubeconfig.ts';
+import { type CreateFlags, createCredential } from '../access/create.ts';
 import type { CommandDefinition } from '../command.ts';
+import { givenConnectionFlag } from '../connection-flags.ts';
+import { UsageError } from '../errors.ts';
+import { asAdministrator } from '../join/administrator.ts';
+import { documentText, outputOf } from '../print/output.ts';
+import { alignTabs, TABLE_TABS } from '../print/tabs.ts';
+import type { Session } from '../session.ts';
 
-interface KubeconfigFlags {
+interface KubeconfigFlags extends CreateFlags {
   readonly path?: boolean;
   readonly directory?: string;
+  readonly output?: string;
 }
+
+/** The flags of each action, besides `--directory`. */
+const FLAGS: Readonly<Record<string, readonly string[]>> = {
+  '': ['path'],
+  create: ['group', 'role', 'clusterrole', 'all-namespaces', 'ttl', 'nats'],
+  list: ['output'],
+  revoke: [],
+};
+
+const EXAMPLES = `
+Examples:
+  export KUBECONFIG=$(troupe kubeconfig --path)
+
+  # Let alice edit the namespace shop for 8 hours
+  troupe kubeconfig create alice --clusterrole edit -n shop --ttl 8h > alice.yaml
+  troupe kubeconfig revoke alice`;
 
 export const command: CommandDefinition<KubeconfigFlags> = {
   declare: (on: Command) =>
     on
+      .argument('[action]', "create, list or revoke; without one, print the administrator's kubeconfig")
+      .argument(
+        '[name]',
+        'create: the username; revoke: a credential ID, or a username for all its credentials',
+      )
       .option('--path', "print the file's path instead of its contents")
       .option('--directory <path>', 'state directory (default for root: /var/lib/troupe/<cluster>)')
-      .addHelpText(
-        'after',
-        ['', 'Examples:', '  export KUBECONFIG=$(troupe kubeconfig --path)', '  kubectl get pods'].join('\n'),
-      ),
-  run: async ({ io, globals }, _args, flags) => {
+      .option(
+        '--group <name>',
+        'create: a group of the user; can be repeated',
+        (name, names: string[] = []) => [...names, name],
+      )
+      .option('--role <name>', 'create: grant this Role in the namespace')
+      .option('--clusterrole <name>', 'create: grant this ClusterRole in the namespace, such as view or edit')
+      .option('-A, --all-namespaces', 'create: grant the ClusterRole in the whole cluster')
+      .option('--ttl <duration>', 'create: lifetime of the credential (default 720h)')
+      .option('--nats <directory>', 'create: write NATS credentials there instead of printing a kubeconfig')
+      .option('-o, --output <format>', 'list: output format: json or yaml')
+      .addHelpText('after', EXAMPLES),
+  run: async (session, [action = '', name], flags) => {
+    const { io, globals } = session;
+    const problem = usageProblem(session, action, name, flags);
+    if (problem) throw new UsageError(problem, 'kubeconfig');
     const cluster = globals.cluster ?? io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
     const beside = globals.contextFile && dirname(globals.contextFile);
-    const { kubeconfig } = placeOf(flags.directory ?? beside ?? stateDirectory(cluster, io.env));
-    const text = textOf(kubeconfig);
-    io.stdout.write(flags.path ? `${kubeconfig}\n` : text);
+    const directory = flags.directory ?? beside ?? stateDirectory(cluster, io.env);
+    if (action === 'create') return createCredential(session, directory, name!, flags);
+    if (action === '') {
+      const { path, text } = adminKubeconfig(directory);
+      return void io.stdout.write(flags.path ? `${path}\n` : text);
+    }
+    await asAdministrator(session, directory, 'troupe kubeconfig', (connected) => {
+      const credentials = new UserCredentials(connected);
+      return action === 'list' ? list(session, credentials, flags) : revoke(session, credentials, name!);
+    });
   },
 };
 
-/** Errors: `SETUP`. */
-function textOf(path: string): string {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (cause) {
-    const who = 'it is written by hosts that have the cluster keys, such as the one started by troupe up';
-    throw new TroupeError('SETUP', `${path} cannot be read: ${who}`, { cause });
+function usageProblem(
+  { globals }: Session,
+  action: string,
+  name: string | undefined,
+  flags: KubeconfigFlags,
+): string | undefined {
+  if (!Object.hasOwn(FLAGS, action)) return `unknown action "${action}": use create, list or revoke`;
+  const needsName = action === 'create' || action === 'revoke';
+  if (needsName !== (name !== undefined))
+    return needsName ? `${action} needs a name` : `unexpected arguments: ${name}`;
+  // Ignoring a flag such as --role would print the administrator's credentials.
+  const stray = Object.keys(flags)
+    .map((key) => key.replace(/[A-Z]/g, '-$&').toLowerCase())
+    .find((flag) => flag !== 'directory' && !FLAGS[action]!.includes(flag));
+  if (stray) return `--${stray} does not apply to "${`troupe kubeconfig ${action}`.trim()}"`;
+  const remote = givenConnectionFlag(globals) ?? (globals.server && '--server') ?? (globals.user && '--user');
+  return action && remote ? `${remote} does not apply here: use --context-file or --directory` : undefined;
+}
+
+async function list(session: Session, credentials: UserCredentials, flags: KubeconfigFlags): Promise<void> {
+  const format = outputOf(flags.output, ['json', 'yaml'] as const);
+  const rows = (await credentials.list()).map((credential) => {
+    const { id, username, groups, role, publicKey, expiresAt } = credential;
+    const state = stateOf(credential, session.clock.now());
+    return {
+      id,
+      username,
+      groups,
+      role,
+      type: publicKey ? 'nats' : 'kubeconfig',
+      state,
+      expires: timestamp(expiresAt),
+    };
+  });
+  if (format) return void session.io.stdout.write(documentText(rows, format));
+  if (rows.length === 0) return session.warn('No credentials found.');
+  const lines = rows.map(({ id, username, groups, role, type, state, expires }) => {
+    const granted = role ? `${role.name} in ${role.namespace ?? 'all namespaces'}` : '<none>';
+    return `${[id, username, groups.join(',') || '<none>', granted, type, state, expires].join('\t')}\n`;
+  });
+  session.io.stdout.write(
+    alignTabs(`ID\tUSER\tGROUPS\tROLE\tTYPE\tSTATE\tEXPIRES\n${lines.join('')}`, TABLE_TABS),
+  );
+}
+
+async function revoke(session: Session, credentials: UserCredentials, name: string): Promise<void> {
+  const found = (await credentials.list()).filter(({ id, username }) => name === id || name === username);
+  if (found.length === 0)
+    throw new TroupeError('NOT_FOUND', `no credential has the ID or username "${name}"`);
+  const errors: unknown[] = [];
+  for (const credential of found) {
+    await credentials.revoke(credential).then(
+      () => session.print(`credential "${credential.id}" of "${credential.username}" revoked`),
+      (error) => errors.push(error),
+    );
   }
+  if (errors.length > 0) throw errors[0];
 }

@@ -1,5 +1,5 @@
-// The kubeconfig of a cluster: where its HTTPS API is, and who asks. Whoever can read it is an administrator.
-import { stringify } from 'yaml';
+// The kubeconfigs of a cluster: the administrator's, with a client certificate, and a user's, with a token.
+import { parse, stringify } from 'yaml';
 import type { ApiCertificates } from './certificates.ts';
 
 /** Names in it are the cluster's own, so that several can be merged. */
@@ -26,5 +26,27 @@ export function kubeconfigText(cluster: string, server: string, certificates: Ap
       ],
     },
     { lineWidth: 0 },
+  );
+}
+
+/** A kubeconfig with a bearer token, for the cluster in the administrator's kubeconfig. */
+export function tokenKubeconfig(
+  adminText: string,
+  username: string,
+  token: string,
+  namespace?: string,
+): string {
+  const [cluster] = (parse(adminText) as { clusters: [{ name: string }] }).clusters;
+  const name = `${username}@${cluster.name}`;
+  return stringify(
+    {
+      apiVersion: 'v1',
+      kind: 'Config',
+      'current-context': name,
+      contexts: [{ name, context: { cluster: cluster.name, user: name, namespace } }],
+      clusters: [cluster],
+      users: [{ name, user: { token } }],
+    },
+    { lineWidth: 0, version: '1.1' },
   );
 }

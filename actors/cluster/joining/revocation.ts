@@ -16,6 +16,9 @@ export interface Revoked {
   readonly until: number;
 }
 
+/** The credential of a machine or a user. */
+export type Revocable = Omit<MemberSpec, 'role'> & { readonly role: string };
+
 export const revokedKey: ActorId = { plural: 'revocations', namespace: '', name: 'users' };
 
 export function revokedIn(record: ActorRecord | undefined): readonly Revoked[] {
@@ -25,7 +28,7 @@ export function revokedIn(record: ActorRecord | undefined): readonly Revoked[] {
 /** The record with one more; those that have ended anyway are forgotten. */
 export function withRevoked(
   record: ActorRecord | undefined,
-  { role, name, publicKey, expiresAt, credentialMs }: MemberSpec,
+  { role, name, publicKey, expiresAt, credentialMs }: Revocable,
   now: number,
 ): ActorRecord {
   // Another host may have signed it, whose clock is ahead.

@@ -4,6 +4,7 @@ import { asTroupeError, decode, encode, respondError } from '../../../messaging/
 import type { Message, Subscription } from '../../../messaging/ports.ts';
 import { parseTrust } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { type Credential, credentialIn, credentialKey, isCredentialId } from '../../access/credentials.ts';
 import { deleteKept, readKept, writeKept } from '../../kernel/store/kept.ts';
 import type { SigningDesk } from './desk.ts';
 import { type MemberSpec, memberKey, memberOf, readTokenRequest } from './member.ts';
@@ -46,8 +47,9 @@ export class TrustDesk {
 
   private answer(verb: string, asked: unknown): Promise<SignedToken | RevokedAt> {
     if (verb === 'token') return this.token(asked);
+    if (verb === 'user') return this.user(asked);
     if (verb === 'revoke') return this.revoke(asked);
-    throw new TroupeError('BAD_REQUEST', `trust: unknown verb "${verb}": use token or revoke`);
+    throw new TroupeError('BAD_REQUEST', `trust: unknown verb "${verb}": use token, user or revoke`);
   }
 
   private async token(asked: unknown): Promise<SignedToken> {
@@ -64,10 +66,28 @@ export class TrustDesk {
     return { jwt, servers };
   }
 
+  /** The JWT is of no use without the credential's record, which the administrator stores. */
+  private async user(asked: unknown): Promise<SignedToken> {
+    const { sign, servers } = this.options;
+    const { id, publicKey, expiresAt } = (asked ?? {}) as Partial<Credential>;
+    if (!isCredentialId(id) || typeof publicKey !== 'string' || typeof expiresAt !== 'number')
+      throw new TroupeError('BAD_REQUEST', 'a user credential needs a valid id, publicKey and expiresAt');
+    return { jwt: await sign({ role: 'user', name: id }, publicKey, expiresAt), servers };
+  }
+
+  private async revokeUser(name: string): Promise<RevokedAt> {
+    const kept = await readKept(this.options.bucket, credentialKey(name));
+    const { publicKey, expiresAt = 0, issuedAt = 0 } = kept ? credentialIn(kept.record) : {};
+    if (!publicKey) throw new TroupeError('NOT_FOUND', `no NATS credential has the ID "${name}"`);
+    const user = { role: 'user', name, publicKey, expiresAt, credentialMs: expiresAt - issuedAt };
+    return { servers: await makeVoid(this.options, user) };
+  }
+
   /** The list first, then the servers, then the record by which it could renew: each step can be asked for again. */
   private async revoke(asked: unknown): Promise<RevokedAt> {
     const { bucket, trace } = this.options;
     const { role, name } = (asked ?? {}) as Partial<Record<'role' | 'name', string>>;
+    if (role === 'user' && isCredentialId(name)) return this.revokeUser(name);
     const missing = `no ${role} "${name}" has joined`;
     if ((role !== 'node' && role !== 'host') || typeof name !== 'string') {
       throw new TroupeError('BAD_REQUEST', 'a credential is named node/<name> or host/<name>');

@@ -2,8 +2,7 @@
 // midway can be asked for again.
 import type { Bucket, Clock } from '../../../messaging/ports.ts';
 import { changeKept } from '../../kernel/store/kept.ts';
-import type { MemberSpec } from './member.ts';
-import { type Revoked, revokedIn, revokedKey, withRevoked } from './revocation.ts';
+import { type Revocable, type Revoked, revokedIn, revokedKey, withRevoked } from './revocation.ts';
 
 /** Tells every NATS server whose credentials are void; resolves to the names of those that heard. */
 export type Spread = (revoked: readonly Revoked[]) => Promise<readonly string[]>;
@@ -17,7 +16,7 @@ export interface Voiding {
 /** Resolves to the names of the servers that know it. */
 export async function makeVoid(
   { bucket, clock, spread }: Voiding,
-  member: MemberSpec,
+  member: Revocable,
 ): Promise<readonly string[]> {
   const record = await changeKept(bucket, revokedKey, (before) => withRevoked(before, member, clock.now()));
   return spread(revokedIn(record));

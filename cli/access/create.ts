@@ -1,0 +1,89 @@
+// `troupe kubeconfig create`: issues a credential, as a kubeconfig or as NATS credentials.
+import { existsSync, mkdirSync, readdirSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { type Context, saveContext } from '../../daemon/context.ts';
+import { tokenKubeconfig } from '../../daemon/gateway/kubeconfig.ts';
+import { writePrivate } from '../../daemon/nats-server/index.ts';
+import { type CredentialRequest, UserCredentials } from '../../daemon/user-credentials.ts';
+import { parseDuration, timestamp } from '../../schemas/time.ts';
+import { UsageError } from '../errors.ts';
+import { asAdministrator } from '../join/administrator.ts';
+import type { Session } from '../session.ts';
+import { adminKubeconfig } from './admin-kubeconfig.ts';
+
+export interface CreateFlags {
+  readonly group?: readonly string[];
+  readonly role?: string;
+  readonly clusterrole?: string;
+  readonly allNamespaces?: boolean;
+  readonly ttl?: string;
+  readonly nats?: string;
+}
+
+const MAX_TTL_MS = 87_600 * 3_600_000;
+
+const usage = (text: string) => new UsageError(text, 'kubeconfig');
+
+export async function createCredential(
+  session: Session,
+  directory: string,
+  username: string,
+  flags: CreateFlags,
+): Promise<void> {
+  const request = requestOf(session, username, flags);
+  const { nats } = flags;
+  const admin = nats === undefined ? adminKubeconfig(directory).text : '';
+  if (nats !== undefined) prepareDirectory(nats);
+  await asAdministrator(session, directory, 'troupe kubeconfig', async (connected) => {
+    const { credential, secret } = await new UserCredentials(connected).issue(request);
+    session.warn(
+      `credential "${credential.id}" issued to "${username}", valid until ${timestamp(credential.expiresAt)}`,
+    );
+    if (nats !== undefined) session.print(await writeNatsFiles(nats, connected.context, secret));
+    else session.io.stdout.write(tokenKubeconfig(admin, username, secret, session.globals.namespace));
+  });
+}
+
+function requestOf(session: Session, username: string, flags: CreateFlags): CredentialRequest {
+  const { group: groups = [], role, clusterrole, allNamespaces, ttl = '720h' } = flags;
+  for (const name of [username, ...groups, role, clusterrole]) {
+    if (name === undefined || /^\P{C}{1,253}$/u.test(name)) continue;
+    throw usage(`invalid name ${JSON.stringify(name)}: must be 1 to 253 printable characters`);
+  }
+  const ttlMs = parseDuration(ttl) ?? 0;
+  if (ttlMs <= 0 || ttlMs > MAX_TTL_MS)
+    throw usage(`invalid --ttl "${ttl}": use a duration such as 30m, up to 87600h`);
+  if (role && clusterrole) throw usage('--role and --clusterrole cannot be used together');
+  if (allNamespaces && !clusterrole) throw usage('--all-namespaces needs --clusterrole');
+  if (allNamespaces && session.globals.namespace)
+    throw usage('--all-namespaces and --namespace cannot be used together');
+  const name = role ?? clusterrole;
+  const namespace = allNamespaces ? undefined : session.namespace;
+  const bound = name ? { kind: role ? 'Role' : 'ClusterRole', name, namespace } : undefined;
+  return { username, groups, ttlMs, role: bound, isNats: flags.nats !== undefined };
+}
+
+/** Runs before the credential is issued, because its secret cannot be shown again. */
+function prepareDirectory(path: string): void {
+  try {
+    if (!existsSync(path)) mkdirSync(path, { recursive: true, mode: 0o700 });
+    if (readdirSync(path).length === 0) return;
+  } catch (error) {
+    throw usage(`--nats: ${(error as Error).message}`);
+  }
+  throw usage(`--nats: the directory ${path} is not empty`);
+}
+
+/** Returns the path of the context file. */
+async function writeNatsFiles(
+  directory: string,
+  { cluster, server, ca }: Context,
+  text: string,
+): Promise<string> {
+  const creds = resolve(directory, 'user.creds');
+  const path = resolve(directory, 'context.json');
+  writePrivate(creds, text);
+  if (ca) writePrivate(resolve(directory, 'ca.pem'), ca);
+  await saveContext(path, { cluster, server, ca, creds });
+  return path;
+}

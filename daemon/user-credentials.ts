@@ -1,0 +1,134 @@
+// Issues, lists and revokes the credentials of users. It needs an administrator's connection.
+import { randomBytes } from 'node:crypto';
+import {
+  CREDENTIALS,
+  type Credential,
+  credentialGroup,
+  credentialIn,
+  credentialKey,
+  credentialRecord,
+  tokenText,
+} from '../actors/access/credentials.ts';
+import type { SignedToken } from '../actors/cluster/joining/trust-desk.ts';
+import { changeKept, deleteKept, listKept, writeKept } from '../actors/kernel/store/kept.ts';
+import { type Client, clientOf } from '../messaging/client/index.ts';
+import { credsText, newUser } from '../messaging/nats/trust.ts';
+import type { Bucket, World } from '../messaging/ports.ts';
+import { bucketsOf } from '../messaging/subjects.ts';
+import { sha256 } from '../messaging/system/digest.ts';
+import { RBAC_API_VERSION } from '../schemas/access/rbac.ts';
+import { hasCode } from '../schemas/errors.ts';
+import type { Context } from './context.ts';
+import { askSigner } from './join/signer.ts';
+
+/** An expired credential stays in the list for this long. */
+const KEEP_EXPIRED_MS = 7 * 86_400_000;
+
+export interface CredentialRequest extends Pick<Credential, 'username' | 'groups' | 'role'> {
+  readonly ttlMs: number;
+  /** Issues a NATS `.creds` file in place of a bearer token. */
+  readonly isNats?: boolean;
+}
+
+export class UserCredentials {
+  private readonly world: World;
+  private readonly context: Context;
+  private readonly client: Client;
+
+  constructor({ world, context }: { readonly world: World; readonly context: Context }) {
+    this.world = world;
+    this.context = context;
+    this.client = clientOf({ ...world, cluster: context.cluster });
+  }
+
+  /** `secret` is the token or the `.creds` text. Errors: `NOT_FOUND` for a missing role or namespace, `SETUP`. */
+  async issue({
+    ttlMs,
+    isNats,
+    ...user
+  }: CredentialRequest): Promise<{ credential: Credential; secret: string }> {
+    await this.prune();
+    const issuedAt = this.world.clock.now();
+    const base = {
+      ...user,
+      id: randomBytes(6).toString('hex'),
+      issuedAt,
+      expiresAt: Math.ceil(issuedAt + ttlMs),
+    };
+    const { secret, ...proof } = isNats ? await this.signNatsUser(base) : newToken(base);
+    const credential = { ...base, ...proof };
+    await this.bind(credential);
+    await writeKept(await this.bucket(), credentialKey(credential.id), credentialRecord(credential), 0);
+    return { credential, secret };
+  }
+
+  /** Oldest first. */
+  async list(): Promise<Credential[]> {
+    const records = await listKept(await this.bucket(), CREDENTIALS);
+    return records.map(credentialIn).sort((a, b) => a.issuedAt - b.issuedAt);
+  }
+
+  /** Hosts refuse the credential after the first step. Safe to repeat. */
+  async revoke(credential: Credential): Promise<void> {
+    const { id, publicKey } = credential;
+    await changeKept(await this.bucket(), credentialKey(id), () =>
+      credentialRecord({ ...credential, isRevoked: true }),
+    );
+    if (publicKey)
+      await askSigner({ ...this.world, context: this.context }, 'revoke', { role: 'user', name: id });
+    await this.unbind(credential);
+  }
+
+  private bucket(): Promise<Bucket> {
+    return this.world.store.bucket(bucketsOf(this.context.cluster).objects);
+  }
+
+  private async signNatsUser({ id, expiresAt }: Credential): Promise<{ secret: string; publicKey: string }> {
+    const { publicKey, seed } = newUser();
+    const signed = await askSigner({ ...this.world, context: this.context }, 'user', {
+      id,
+      publicKey,
+      expiresAt,
+    });
+    return { publicKey, secret: credsText((signed as SignedToken).jwt, seed) };
+  }
+
+  private async bind({ id, role }: Credential): Promise<void> {
+    if (!role) return;
+    const { kind, name, namespace } = role;
+    await this.client.get(kind, kind === 'Role' ? `${namespace}/${name}` : name);
+    await this.client.create({
+      apiVersion: RBAC_API_VERSION,
+      kind: namespace ? 'RoleBinding' : 'ClusterRoleBinding',
+      metadata: { name: credentialGroup(id), namespace },
+      roleRef: { kind, name },
+      subjects: [{ kind: 'Group', name: credentialGroup(id) }],
+    });
+  }
+
+  private async unbind({ id, role }: Credential): Promise<void> {
+    if (!role) return;
+    const name = credentialGroup(id);
+    const deletion = role.namespace
+      ? this.client.delete('rolebindings', `${role.namespace}/${name}`)
+      : this.client.delete('clusterrolebindings', name);
+    await deletion.catch(ignoreMissing);
+  }
+
+  private async prune(): Promise<void> {
+    for (const credential of await this.list()) {
+      if (credential.expiresAt + KEEP_EXPIRED_MS > this.world.clock.now()) continue;
+      await this.unbind(credential);
+      await deleteKept(await this.bucket(), credentialKey(credential.id), credential.id).catch(ignoreMissing);
+    }
+  }
+}
+
+function newToken({ id }: Credential): { secret: string; tokenHash: string } {
+  const secret = tokenText(id, randomBytes(32).toString('hex'));
+  return { secret, tokenHash: sha256(secret) };
+}
+
+function ignoreMissing(error: unknown): void {
+  if (!hasCode(error, 'NOT_FOUND')) throw error;
+}
