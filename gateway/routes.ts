@@ -15,7 +15,7 @@ import { answerReview } from './objects/reviews.ts';
 import { unserved, type Words } from './objects/target.ts';
 import type { WatchWorld } from './objects/watch.ts';
 import { openapiIndex, openapiOf } from './openapi/documents.ts';
-import { openapiV2 } from './openapi/unknown-kinds.ts';
+import { openapiV2 } from './openapi/v2.ts';
 import type { Asked } from './request.ts';
 import { serveLogs } from './streams/index.ts';
 
@@ -53,7 +53,7 @@ export function routesOf(world: WatchWorld): Routes {
   on(['GET'], '/openapi/v3/apis/:group/:version', ({ query }, { group, version }) =>
     documentAnswer(kinds, `${group}/${version}`, query),
   );
-  on(['GET'], '/openapi/v2', ({ headers }) => openapiV2(headers.accept));
+  on(['GET'], '/openapi/v2', ({ headers }) => openapiV2(SERVED_KINDS, headers.accept));
   const objects: Route = (asked, words) => answerObjects(world, asked, words);
   for (const base of ['/api/:version', '/apis/:group/:version']) {
     for (const path of pathsBelow(base)) on(METHODS, path, objects);

@@ -74,6 +74,8 @@ export interface ClusterOptions {
   /** A pino-compatible logger. Default: no log. */
   readonly logger?: Logger;
   readonly trace?: Trace;
+  /** Called with each warning of the API, such as an unknown field. Warnings are also logged. */
+  readonly onWarning?: (warning: string) => void;
 }
 
 const RUN = fields<SimulatedRun>({
@@ -139,6 +141,7 @@ const RULES: Record<keyof ClusterOptions, Rule> = {
   clock: withMethods('now', 'monotonic', 'after', 'sleep'),
   random: withMethods('next', 'below', 'uuid', 'token', 'fork'),
   logger: withMethods('debug', 'info', 'warn', 'error'),
+  onWarning: ofType('function'),
   trace: withMethods('log', 'with'),
 };
 

@@ -13,7 +13,7 @@ import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { ClusterFaults, type Member } from './cluster-faults.ts';
 import { type ClusterOptions, checkClusterOptions } from './cluster-options.ts';
-import { traceOf } from './logger.ts';
+import { traceOf, warningHandler } from './logger.ts';
 import { scopedClock } from './scoped-clock.ts';
 import { type SimulatedNode, startSimulatedNode } from './simulated-node.ts';
 import { VirtualTime } from './virtual-time.ts';
@@ -42,7 +42,10 @@ export class Cluster extends Client {
   readonly #parts: Parts;
   #closed: Promise<void> | undefined;
 
-  constructor(client: { bus: Bus; clock: Clock; random: Random; cluster: string }, parts: Parts) {
+  constructor(
+    client: { bus: Bus; clock: Clock; random: Random; cluster: string } & Pick<ClusterOptions, 'onWarning'>,
+    parts: Parts,
+  ) {
     super({ ...client, ...parts.time?.clientPorts(client.bus) });
     // A wait that skipped ahead would time out before an HTTPS client had a chance to act.
     this.clock = parts.time && !parts.kubeconfigPath ? parts.time.waitClock : client.clock;
@@ -149,7 +152,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
       kubeconfigPath = api.kubeconfigPath;
     }
     return new Cluster(
-      { ...(await worldOf('client')), cluster },
+      { ...(await worldOf('client')), cluster, onWarning: warningHandler(trace, options.onWarning) },
       { ...members, faults, closers, time, kubeconfigPath },
     );
   } catch (error) {

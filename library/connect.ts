@@ -8,13 +8,15 @@ import { connectNats } from '../messaging/nats/index.ts';
 import type { Trace, World } from '../messaging/ports.ts';
 import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { type Logger, traceOf } from './logger.ts';
+import { type Logger, traceOf, warningHandler } from './logger.ts';
 import { type NatsTarget, resolveTarget } from './nats-target.ts';
 
 /** Without `servers`, `context` or `connection`, the target is the cluster that the `troupe` command would use. */
 export interface ConnectOptions extends NatsTarget {
   /** A pino-compatible logger. Default: no log. */
   readonly logger?: Logger;
+  /** Called with each warning of the API, such as an unknown field. Warnings are also logged. */
+  readonly onWarning?: (warning: string) => void;
   /** The `context.json` of a cluster that `troupe up --directory` started. */
   readonly contextFile?: string;
   /** Name of the cluster. Default `dev`. */
@@ -40,8 +42,8 @@ export interface HostKindsOptions extends ConnectOptions {
  * ```
  */
 export async function connect(options: ConnectOptions = {}): Promise<Client> {
-  const { world, cluster, close } = await open(options);
-  return new ConnectedClient({ ...world, cluster }, close);
+  const { world, cluster, onWarning, close } = await open(options);
+  return new ConnectedClient({ ...world, cluster, onWarning }, close);
 }
 
 /**
@@ -60,7 +62,7 @@ export async function hostKinds({ definitions, name: given, ...target }: HostKin
   if (!definitions?.length || !definitions.every((definition) => definition?.crd)) {
     throw new TroupeError('INVALID', 'hostKinds: definitions must list one or more results of defineKind');
   }
-  const { world, cluster, close } = await open(target);
+  const { world, cluster, onWarning, close } = await open(target);
   try {
     // Fails when there is no such cluster, before a bucket is created for it.
     await new Client({ ...world, cluster }).list('crd', { limit: 1 });
@@ -70,14 +72,21 @@ export async function hostKinds({ definitions, name: given, ...target }: HostKin
       definitions,
       name: given ?? `service-${world.random.token(8)}`,
     });
-    return new ConnectedClient({ ...world, cluster }, () => hosts.stop().finally(close));
+    return new ConnectedClient({ ...world, cluster, onWarning }, () => hosts.stop().finally(close));
   } catch (error) {
     await close();
     throw error;
   }
 }
 
-async function open({ contextFile, cluster, logger, trace, ...given }: ConnectOptions & { trace?: Trace }) {
+async function open({
+  contextFile,
+  cluster,
+  logger,
+  trace,
+  onWarning,
+  ...given
+}: ConnectOptions & { trace?: Trace }) {
   const ports = { clock: systemClock(), random: systemRandom(), trace: traceOf({ logger, trace }) };
   const { servers, context, connection } = given;
   const isExplicit = (servers || context || connection) && !contextFile;
@@ -85,7 +94,12 @@ async function open({ contextFile, cluster, logger, trace, ...given }: ConnectOp
   const target = await resolveTarget(given, local);
   const nats = await connectNats({ ...target, ...ports, name: 'troupe-client' });
   const world: World = { ...ports, bus: nats.bus, store: nats.store };
-  return { world, cluster: cluster ?? target.cluster ?? 'dev', close: () => nats.close() };
+  return {
+    world,
+    onWarning: warningHandler(ports.trace, onWarning),
+    cluster: cluster ?? target.cluster ?? 'dev',
+    close: () => nats.close(),
+  };
 }
 
 class ConnectedClient extends Client {

@@ -28,3 +28,14 @@ function loggerTrace(logger: Logger, bound: Record<string, unknown>): Trace {
     with: (more) => loggerTrace(logger, { ...bound, ...more }),
   };
 }
+
+/** Logs the warnings of the API, and passes them to the `onWarning` option. */
+export function warningHandler(
+  trace: Trace,
+  onWarning?: (warning: string) => void,
+): (warning: string) => void {
+  return (warning) => {
+    trace.log('warn', 'API warning', { warning });
+    onWarning?.(warning);
+  };
+}

@@ -25,6 +25,8 @@ export interface Kind {
   readonly printerColumns?: readonly PrinterColumn[];
   /** Default: a read-only subresource. `inline`: an ordinary field, written with the rest of the object. */
   readonly status?: 'none' | 'writable' | 'inline';
+  /** A create keeps the status that it is given. */
+  readonly createsWithStatus?: true;
   /** Present when the kind has the scale subresource. */
   readonly scale?: ScalePaths;
   /** The served versions, the preferred one first. Each further version of a built-in kind sets `resource`. */

@@ -120,6 +120,8 @@ export const nodeKind: Kind = {
   namespaced: false,
   categories: [],
   columns: NODE,
+  status: 'writable',
+  createsWithStatus: true,
   selectableFields: ['spec.unschedulable'],
   codec: meta(objectOf('Node', 'v1', nodeSpec, nodeStatus), 'A machine that runs pods.'),
   rules: checkNode,

@@ -8,7 +8,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { matches } from '../../schemas/selector.ts';
 import { notFound } from '../kernel/api/verbs.ts';
 import type { OwnVerb, VerbHost } from '../kernel/registry/definition.ts';
-import { decodeRecord, stateOf } from '../kernel/store/record.ts';
+import { decodeRecord, objectRevisionOf, stateOf } from '../kernel/store/record.ts';
 import { type BudgetContext, verdictOn } from './budget.ts';
 import { isPodReady, selectorIn } from './budgets.ts';
 import type { ClaimAnswer } from './events.ts';
@@ -76,7 +76,8 @@ function optionsOf({ name, namespace }: ActorId, given: unknown, header: Options
 async function podAt(id: ActorId, host: VerbHost): Promise<{ pod: KubeObject; revision: number }> {
   const entry = await host.bucket.get(keyOf(id));
   if (entry?.operation !== 'put') throw notFound(id);
-  return { pod: decodeRecord(entry.value, entry.key).object, revision: entry.revision };
+  const record = decodeRecord(entry.value, entry.key);
+  return { pod: record.object, revision: objectRevisionOf({ record, revision: entry.revision }) };
 }
 
 function checkPreconditions(

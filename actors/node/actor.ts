@@ -5,6 +5,7 @@ import { nodeKind } from '../../schemas/node.ts';
 import { readModel } from '../kernel/dispatch/read-model.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
 import type { ActorDefinition } from '../kernel/registry/definition.ts';
+import { checkNodeStatus } from './client-status.ts';
 import { nodeEffects } from './effects.ts';
 import { type NodeClaim, type NodeClaimAnswer, NodeEvent } from './events.ts';
 import { type Held, isHolder } from './holder.ts';
@@ -27,6 +28,7 @@ export function nodeActor(podNetwork: string, limits: LivenessLimits = LIVENESS)
       claimCidr: (params, scope) => nodeEffects.claimCidr({ ...params, podNetwork }, scope),
     },
     status: nodeStatus,
+    checkStatus: checkNodeStatus,
     answer: (event, _before, after) =>
       event.type === 'node.claim' ? answerClaim(event as unknown as NodeClaim, after as Held) : undefined,
   });

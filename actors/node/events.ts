@@ -63,7 +63,12 @@ export const NodeEvent = t.union([
 ]);
 
 export interface KernelEvent {
-  readonly type: 'object.created' | 'object.changed' | 'object.deleted' | 'effect.failed';
+  readonly type:
+    | 'object.created'
+    | 'object.changed'
+    | 'object.statusChanged'
+    | 'object.deleted'
+    | 'effect.failed';
 }
 
 /** Every event also carries `at`, epoch milliseconds, given by the kernel. */

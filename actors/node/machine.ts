@@ -2,9 +2,11 @@
 // long as its heartbeat is heard. It never touches the world.
 
 import { assign, setup } from 'xstate';
+import type { NodeStatus } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
 import { effect, eventOf } from '../kernel/registry/machine-types.ts';
+import { clientStatusOf } from './client-status.ts';
 import type { NodeEvent } from './events.ts';
 import {
   contestedBy,
@@ -24,6 +26,7 @@ import { withTopology } from './topology.ts';
 export interface NodeContext extends Held {
   readonly object: KubeObject;
   readonly described?: Readonly<Record<string, unknown>>;
+  readonly clientStatus?: NodeStatus;
   /** Ranges that the machine already has routes for, of no use to pods. */
   readonly avoidCidrs: readonly string[];
   /** Epoch milliseconds of the last change between heard and silent. */
@@ -81,6 +84,13 @@ function braked<Value extends string>(value: Value) {
   };
 }
 
+function edited(value: string) {
+  return {
+    'object.changed': { actions: retaint(value) },
+    'object.statusChanged': { actions: ['keepClientStatus' as const, retaint(value)] },
+  };
+}
+
 export const nodeMachine = setup({
   types: { context: {} as NodeContext, events: {} as NodeEvent, tags: {} as 'settled' },
   actions: {
@@ -89,6 +99,7 @@ export const nodeMachine = setup({
     noteReadiness: effect<{ reason: string }>(),
     note: effect<Occurrence>(),
     describe: assign(described),
+    keepClientStatus: assign({ clientStatus: ({ context }) => clientStatusOf(context) }),
     take: assign(({ context, event }) => heldBy(context, eventOf(event, 'node.claim'), event.at)),
     contest: assign({ contested: ({ event }) => contestedBy(eventOf(event, 'node.claim'), event.at) }),
     retaint: assign(({ context, event }, { value }: { value: string }) => {
@@ -131,8 +142,8 @@ export const nodeMachine = setup({
           { target: 'claiming', actions: ['describe', 'stamp', retaint('claiming')] },
         ],
         ...TAKE_IDLE,
-        'object.created': { actions: ['stamp', retaint('undescribed')] },
-        'object.changed': { actions: retaint('undescribed') },
+        'object.created': { actions: ['stamp', 'keepClientStatus', retaint('undescribed')] },
+        ...edited('undescribed'),
         'object.deleted': 'gone',
       },
     },
@@ -146,7 +157,7 @@ export const nodeMachine = setup({
         'node.cidrClaimed': { target: 'ready', actions: ['keepCidr', 'stamp', retaint('ready')] },
         'node.described': { actions: 'describe' },
         ...TAKE_IDLE,
-        'object.changed': { actions: retaint('claiming') },
+        ...edited('claiming'),
         'object.deleted': 'gone',
       },
     },
@@ -161,7 +172,7 @@ export const nodeMachine = setup({
         'node.claim': [FIRST, { guard: 'isNewContest', actions: [contestNote, 'contest'] }],
         'node.silent': { target: 'silent', actions: ['stamp', retaint('silent')] },
         ...braked('ready'),
-        'object.changed': { actions: retaint('ready') },
+        ...edited('ready'),
         'object.deleted': 'gone',
       },
     },
@@ -176,7 +187,7 @@ export const nodeMachine = setup({
         'node.described': { target: 'ready', actions: ['describe', 'stamp', retaint('ready')] },
         ...TAKE,
         ...braked('silent'),
-        'object.changed': { actions: retaint('silent') },
+        ...edited('silent'),
         'object.deleted': 'gone',
       },
     },

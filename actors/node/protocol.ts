@@ -57,6 +57,10 @@ export const Offer = t.intersection(
     t.partial({
       labels: meta(t.record(t.string, t.string), "The pod's labels."),
       repels: meta(t.array(RepelledPods), "The pod's anti-affinity terms."),
+      extended: meta(
+        t.record(t.string, t.number),
+        "The Node's allocatable extended resources, if the pod requests any.",
+      ),
     }),
   ],
   'Offer',

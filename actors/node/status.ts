@@ -1,6 +1,7 @@
 // What users see of a node: what its agent said of the machine, and whether its heartbeat is heard. Pure.
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';
+import { joinedStatus } from './client-status.ts';
 import type { NodeContext } from './machine.ts';
 
 export interface Condition {
@@ -14,14 +15,14 @@ const REPORTED = ['MemoryPressure', 'DiskPressure', 'PIDPressure', 'Ready'];
 
 export function nodeStatus(state: State): Record<string, unknown> {
   const context = state.context as NodeContext;
-  return { ...context.described, conditions: conditionsIn(context, String(state.value)) };
+  return { ...joinedStatus(context), conditions: conditionsIn(context, String(state.value)) };
 }
 
 /** The node's conditions while its actor is in the state `value`. */
-export function conditionsIn({ described = {}, changedAt }: NodeContext, value: string): Condition[] {
-  const conditions = (described.conditions ?? []) as Condition[];
+export function conditionsIn(context: NodeContext, value: string): Condition[] {
+  const conditions = (joinedStatus(context).conditions ?? []) as Condition[];
   if (value === 'ready') return conditions;
-  const lastTransitionTime = timestamp(changedAt);
+  const lastTransitionTime = timestamp(context.changedAt);
   if (value === 'silent') {
     const unknown = {
       status: 'Unknown',
@@ -33,6 +34,7 @@ export function conditionsIn({ described = {}, changedAt }: NodeContext, value: 
     const known = REPORTED.map((type) => conditions.find((one) => one.type === type) ?? { type });
     return [...others, ...known.map((condition) => ({ ...condition, ...unknown }))];
   }
+  if (value === 'undescribed' && conditions.some(({ type }) => type === 'Ready')) return conditions;
   const message = 'the node has no pod CIDR yet';
   const ready = { type: 'Ready', status: 'False', reason: 'NodeNotReady', message, lastTransitionTime };
   return [...conditions.filter(({ type }) => type !== 'Ready'), ready];

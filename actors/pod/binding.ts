@@ -1,6 +1,7 @@
 // What a pod's actor keeps when it is placed, and what it forgets when it is not where it was bound any more.
 // Pure.
 import type { KubeObject } from '../../schemas/object.ts';
+import type { Occurrence } from '../kernel/registry/definition.ts';
 import type { PodEvent } from './events.ts';
 import { nodeOf } from './known.ts';
 import type { PodContext } from './machine.ts';
@@ -41,12 +42,22 @@ export function unplacedAfter(context: PodContext, event: Unplaced): Partial<Pod
   return { unplaced: message, unplacedAt: since, asked, nominated, victims, helpedBy, attempts };
 }
 
-/**
- * A pod that no node takes is woken when something changes that may help; this is for what nobody noticed. Nodes that
- * seemed to have room and refused are asked again sooner: what was in the way is not to be seen from here. Bounds as
- * those of kube-scheduler.
- */
-export function replaceMs({ attempts, asked = {} }: PodContext): number {
+export function failedScheduling({ context }: { context: PodContext }): Occurrence {
+  return { type: 'Warning', reason: 'FailedScheduling', message: context.unplaced ?? '' };
+}
+
+/** True if the view alone shows that no node fits. The Waker rechecks such a pod without a write. */
+export function isParked({ helpedBy, asked = {}, nominated }: Partial<PodContext>): boolean {
+  return helpedBy !== undefined && nominated === undefined && Object.keys(asked).length === 0;
+}
+
+/** The stored retry deadline. For a parked pod it is only a last resort, because each deadline costs two writes. */
+export function replaceMs(context: PodContext): number {
+  return isParked(context) ? 24 * 3_600_000 : backOffMs(context);
+}
+
+/** The bounds are kube-scheduler's. A node that seemed to fit and refused is asked again sooner. */
+export function backOffMs({ attempts, asked = {} }: Pick<PodContext, 'attempts' | 'asked'>): number {
   const mostMs = Object.keys(asked).length > 0 ? 10_000 : 300_000;
   return Math.min(1_000 * 2 ** Math.min(Math.max(attempts - 1, 0), 20), mostMs);
 }

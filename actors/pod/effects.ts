@@ -111,6 +111,7 @@ async function offer(scope: EffectScope, node: Candidate, wanted: Wanted): Promi
     requests,
     labels,
     ...(repels.length > 0 && { repels }),
+    extended: requests.extended && node.allocatable.extended,
     fence: scope.fence,
   };
   try {

@@ -109,4 +109,5 @@ export type PodEvent = MachineEvent<
   | { readonly type: 'eviction.due' }
   | { readonly type: 'orphan.due' }
   | { readonly type: 'update.due' }
+  | { readonly type: 'pod.stillUnplaced' }
 >;

@@ -7,7 +7,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import { withEnd } from '../kernel/api/verbs.ts';
 import { effect, eventOf, kernelEffect, kernelEffects } from '../kernel/registry/machine-types.ts';
-import { boundTo, leftBehind, refusedBy, replaceMs, unplacedAfter } from './binding.ts';
+import { boundTo, failedScheduling, leftBehind, refusedBy, replaceMs, unplacedAfter } from './binding.ts';
 import type { PodContext } from './context.ts';
 import { BY_GARBAGE_COLLECTION, disruptionOf, ORPHAN_MS, PREEMPTED } from './disruption.ts';
 import type { PodEvent } from './events.ts';
@@ -197,6 +197,7 @@ export const podMachine = setup({
     'object.changed': { actions: 'rearm' },
     'node.state': { guard: 'isNodeNews', actions: 'takeNode' },
     'dependents.outdated': { actions: { type: 'writeObjects', params: ({ event }) => event } },
+    'pod.stillUnplaced': { actions: { type: 'note', params: failedScheduling } },
     'eviction.due': LEAVE,
     'pod.evict': LEAVE,
     // Its node is no more, so nobody is left to say that it has ended.

@@ -21,6 +21,7 @@ import { claimKey, claimsOf } from '../volume/uses.ts';
 import type { NodeState } from './events.ts';
 import { nodeOf } from './known.ts';
 import type { PodContext } from './machine.ts';
+import { recheck } from './waiting/recheck.ts';
 import { Waker } from './waiting/waker.ts';
 
 type Health = Omit<NodeState, 'type' | 'node'>;
@@ -45,6 +46,7 @@ export const WATCHES: readonly Watch[] = [
 ];
 
 export function needsReconcile({ key, revision, record }: ViewEntry, view: View): boolean {
+  if (queue.of(view).isRecheckDue(key, revision)) return true;
   return eventFor(key, revision, stateOf(record).context, view) !== undefined;
 }
 
@@ -54,7 +56,12 @@ export function observePod({
   context,
   view,
 }: ObserveScope<PodContext>): AnyEventObject | undefined {
-  return eventFor(keyOf(self), revision, context, view);
+  const key = keyOf(self);
+  const event = eventFor(key, revision, context, view);
+  const waker = queue.of(view);
+  if (event || !waker.isRecheckDue(key, revision)) return event;
+  waker.postponeRecheck(key);
+  return recheck(context, view);
 }
 
 function eventFor(

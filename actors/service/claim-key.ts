@@ -81,6 +81,17 @@ export async function take(
   }
 }
 
+/** Whether {@link take} would succeed now. */
+export async function isAvailable(
+  bucket: Bucket,
+  kind: ClaimKind,
+  value: string,
+  holder: Holder,
+): Promise<boolean> {
+  const kept = await readKept(bucket, claimId(kind, value));
+  return !kept || isSameService(claimIn(kept.record), holder);
+}
+
 /** Lets it go as it was at `decidedAt`, a revision of the bucket: not what somebody has taken since, be it itself. */
 export async function letGo(
   bucket: Bucket,

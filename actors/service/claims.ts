@@ -20,6 +20,7 @@ import {
   claimKey,
   free,
   type Holder,
+  isAvailable,
   isSameService,
   type Taken,
   take,
@@ -194,6 +195,7 @@ class Taking {
   }
 
   private async take(kind: ClaimKind, value: string): Promise<boolean> {
+    if (this.claiming.dryRun) return isAvailable(this.claiming.bucket, kind, value, this.holder);
     const taken = await take(this.claiming.bucket, kind, value, this.holder);
     if (taken) this.taken.push(taken);
     return taken !== undefined;

@@ -10,7 +10,7 @@ import { orThrow } from '../../schemas/or-throw.ts';
 import { formatSelector, labelSelectorIn, selectorOf } from '../../schemas/selector.ts';
 import { notFound } from '../kernel/api/verbs.ts';
 import type { OwnVerb } from '../kernel/registry/definition.ts';
-import { decodeRecord, present } from '../kernel/store/record.ts';
+import { decodeRecord, presentRecord } from '../kernel/store/record.ts';
 
 interface Asked {
   readonly kind?: string;
@@ -24,7 +24,7 @@ export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router, 
   if (body === undefined || body === null || Object.keys(body).length === 0) {
     const entry = await bucket.get(keyOf(id));
     if (entry?.operation !== 'put') throw notFound(id);
-    return scaleOf(present(decodeRecord(entry.value, entry.key).object, entry.revision), paths);
+    return scaleOf(presentRecord(decodeRecord(entry.value, entry.key), entry.revision), paths);
   }
   // What came while it was paused or cut off was asked of others, too, and may have been undone since.
   if (!isHeard)

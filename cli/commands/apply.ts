@@ -69,7 +69,13 @@ export async function write(
   const doing = verb === 'apply' ? 'applying' : 'creating';
   const failed = await forEachManifest(session, options, { verb, doing }, async (given) => {
     checkNamespace(session, given);
-    const writing = { namespace: session.namespace, fieldValidation, dryRun: dryRun === 'server' };
+    const fieldManager = verb === 'apply' ? 'troupe-client-side-apply' : 'troupe-create';
+    const writing = {
+      namespace: session.namespace,
+      fieldManager,
+      fieldValidation,
+      dryRun: dryRun === 'server',
+    };
     const { object, result } =
       dryRun === 'client'
         ? await pretend(client, given, verb, writing)
@@ -96,7 +102,11 @@ export async function writeOne(
   const { namespace } = session.globals;
   const object = namespace ? { ...given, metadata: { ...given.metadata, namespace } } : given;
   if (dryRun === 'client') orThrow(validate(object, { strict: true }));
-  const writing = { namespace: session.namespace, dryRun: dryRun === 'server' } as const;
+  const writing = {
+    namespace: session.namespace,
+    fieldManager: 'troupe-create',
+    dryRun: dryRun === 'server',
+  } as const;
   const shown = dryRun === 'client' ? object : await (await session.client()).create(object, writing);
   tell(session, shown, result, output, dryRun);
   if (output === 'json' || output === 'yaml') session.io.stdout.write(documentText(shown, output));

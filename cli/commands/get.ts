@@ -23,6 +23,7 @@ export interface GetOptions {
   readonly asOf?: string;
   readonly watch?: boolean;
   readonly watchOnly?: boolean;
+  readonly showManagedFields?: boolean;
   readonly showLabels?: boolean;
   readonly headers?: boolean;
   readonly ignoreNotFound?: boolean;
@@ -40,6 +41,7 @@ export const command: CommandDefinition<GetOptions> = {
         .argument('[resources...]', 'KIND[,KIND] [NAME...] or KIND/NAME...')
         .usage('(KIND[,KIND] [NAME...] | KIND/NAME...) [options]'),
     )
+      .option('--show-managed-fields', 'keep managedFields in JSON and YAML output')
       .option('--as-of <when>', `show the state at ${POINT_FORMS}`)
       .addHelpText(
         'after',
@@ -139,7 +141,7 @@ function print(
   if (output === 'json' || output === 'yaml') {
     const single = named && found.length === 1 && found[0]!.objects.length === 1;
     if (named && all.length === 0) return;
-    stdout.write(documentText(single ? all[0] : listOf(all), output));
+    stdout.write(documentText(single ? all[0] : listOf(all), output, options.showManagedFields));
   } else if (output === 'name') {
     for (const object of all) session.print(typedName(object));
   } else if (all.length === 0) {
@@ -189,9 +191,11 @@ async function watch(
     if (objects.length === 0) return;
     if (output === 'name') for (const object of objects) session.print(typedName(object));
     else if (output === 'json')
-      for (const object of objects) session.io.stdout.write(documentText(object, output));
+      for (const object of objects)
+        session.io.stdout.write(documentText(object, output, options.showManagedFields));
     else if (output === 'yaml') {
-      for (const object of objects) session.io.stdout.write(`${documentText(object, output)}---\n`);
+      for (const object of objects)
+        session.io.stdout.write(`${documentText(object, output, options.showManagedFields)}---\n`);
     } else session.io.stdout.write(table.rows(objects, session.clock.now()));
   };
   const client = await session.client();

@@ -42,8 +42,17 @@ export function changeText(object: KubeObject, done: string, output: ObjectForma
 }
 
 /** One document: the object, or a List when several were asked for. */
-export function documentText(value: unknown, format: 'json' | 'yaml'): string {
+export function documentText(given: unknown, format: 'json' | 'yaml', showManagedFields = false): string {
+  const value = showManagedFields ? given : withoutManagedFields(given as KubeObject);
   return format === 'json' ? `${JSON.stringify(value, null, 4)}\n` : toYaml(value);
+}
+
+function withoutManagedFields(object: KubeObject): unknown {
+  if (object.kind === 'List' && Array.isArray(object.items))
+    return { ...object, items: object.items.map(withoutManagedFields) };
+  return object.metadata?.managedFields
+    ? { ...object, metadata: { ...object.metadata, managedFields: undefined } }
+    : object;
 }
 
 export function listOf(items: readonly KubeObject[]): unknown {

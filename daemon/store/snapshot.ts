@@ -1,4 +1,4 @@
-// Reads and replaces all current records of a cluster. Records are opaque bytes, so every kind is included.
+// Reads and replaces all current records of a cluster. Every kind is included.
 //
 // One pass over a live bucket is not a snapshot: a value can be superseded and erased before the pass reaches it. The
 // write that superseded it is then in the log, so the reader replays the log in rounds. After a round with no missing
@@ -107,11 +107,26 @@ export async function loadSnapshot(
   const last = clusterKey(cluster);
   const ordered = snapshot.records.toSorted((a, b) => Number(a.key === last) - Number(b.key === last));
   const records: StoredRecord[] = [];
-  for (const { key, value } of ordered) {
+  for (const { key, value: saved } of ordered) {
+    const value = withoutObjectRevision(saved);
     revision = await bucket.put(key, value);
     records.push({ key, value, revision });
   }
   return { cluster, revision, records };
+}
+
+/** A restored object gets a new resourceVersion, so that no version from before the restore is accepted. */
+function withoutObjectRevision(value: Uint8Array): Uint8Array {
+  const text = Buffer.from(value).toString();
+  if (!text.includes('"objectRevision":')) return value;
+  try {
+    const record = JSON.parse(text);
+    delete record.actor.objectRevision;
+    return Buffer.from(JSON.stringify(record));
+  } catch {
+    // Not one of Troupe's records.
+    return value;
+  }
 }
 
 async function refuseRunningHosts({ bus, cluster }: StoreAccess): Promise<void> {

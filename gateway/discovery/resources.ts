@@ -1,6 +1,7 @@
 // What the API consists of: the kinds of the cluster, what beside them can be asked of them, and the reviews and
 // metrics that no object stands for. One table, from which every form of discovery is made.
 
+import { createHash } from 'node:crypto';
 import { REVIEWS } from '../../schemas/access/reviews.ts';
 import { resourceOf } from '../../schemas/kind.ts';
 import type { Kind } from '../../schemas/kinds.ts';
@@ -19,6 +20,7 @@ export interface Resource {
   readonly verbs: readonly string[];
   readonly shortNames?: readonly string[];
   readonly categories?: readonly string[];
+  readonly storageVersionHash?: string;
 }
 
 const ALL = ['create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'update', 'watch'];
@@ -85,6 +87,7 @@ function resourcesOf(served: Kind): Resource[] {
     verbs: READ_ONLY[plural] ?? ALL,
     ...(shortNames.length > 0 && { shortNames }),
     ...(categories.length > 0 && { categories }),
+    ...(!served.resource && { storageVersionHash: storageVersionHash(served) }),
   };
   const status: Part = { kind, verbs: served.status === 'writable' ? ['get', 'patch', 'update'] : ['get'] };
   const hasStatus = served.status !== 'none' && served.status !== 'inline';
@@ -93,4 +96,10 @@ function resourcesOf(served: Kind): Resource[] {
     return { name: `${own.name}/${name}`, singularName: '', namespaced, ...part };
   });
   return [own, ...beside];
+}
+
+/** The same value as in Kubernetes: a digest of the group, version and kind in which objects are stored. */
+function storageVersionHash({ apiVersion, kind }: Kind): string {
+  const name = `${apiVersion.includes('/') ? '' : '/'}${apiVersion}/${kind}`;
+  return createHash('sha256').update(name).digest().toString('base64', 0, 8);
 }

@@ -1,5 +1,7 @@
 // The form in which objects are shown: as they are, as rows of a table, or their metadata alone. The client says which
 // by `Accept`; whoever cannot be served as asked gets the objects as they are, which every client reads.
+
+import { withImpliedManager } from '../../actors/kernel/api/ownership/update.ts';
 import type { WatchEvent } from '../../messaging/client/index.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -23,8 +25,19 @@ const META = { apiVersion: 'meta.k8s.io/v1' };
 export function formOf(asked: Asked, kind: Kind): Form {
   const as = /;\s*as=(\w+)/.exec((asked.headers.accept ?? '').split(',')[0]!)?.[1];
   if (as === 'Table') return tableForm(asked, kind);
-  if (as === 'PartialObjectMetadata' || as === 'PartialObjectMetadataList') return METADATA;
-  return plainForm(kind);
+  if (as === 'PartialObjectMetadata' || as === 'PartialObjectMetadataList')
+    return managedForm(METADATA, kind);
+  return managedForm(plainForm(kind), kind);
+}
+
+/** Adds the managedFields that are implied and not stored. */
+function managedForm(form: Form, kind: Kind): Form {
+  const managed = (object: KubeObject) => withImpliedManager(object, kind);
+  return {
+    one: (object) => form.one(managed(object)),
+    list: ({ metadata, items }) => form.list({ metadata, items: items.map(managed) }),
+    event: (event) => form.event({ ...event, object: managed(event.object) }),
+  };
 }
 
 const METADATA: Form = {

@@ -40,7 +40,7 @@ async function replaceStatus({ door }: Client, asked: Asked, target: Target): Pr
   const { status = {}, metadata } = ((await asked.body()) ?? {}) as Partial<KubeObject>;
   const current = (await door.ask('get', target.id)).value as KubeObject;
   const options = {
-    ...writeOptions(asked.query),
+    ...writeOptions(asked),
     subresource: 'status',
     resourceVersion: metadata?.resourceVersion ?? current.metadata.resourceVersion,
   };
@@ -59,13 +59,13 @@ async function scale({ door }: Client, asked: Asked, { id }: Target): Promise<Va
     // Who names none means the object as it will be.
     body.metadata = { ...body.metadata, resourceVersion: undefined };
   }
-  return { value: (await door.ask('scale', id, { body, options: writeOptions(asked.query) })).value };
+  return { value: (await door.ask('scale', id, { body, options: writeOptions(asked) })).value };
 }
 
 async function token({ door }: Client, asked: Asked, { id }: Target): Promise<ValueAnswer> {
   const { value } = await door.ask('token', id, {
     body: await asked.body(),
-    options: writeOptions(asked.query),
+    options: writeOptions(asked),
   });
   return { status: 201, value };
 }

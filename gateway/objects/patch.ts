@@ -25,7 +25,7 @@ export async function patchObject(
   const type = mediaTypeOf(asked);
   const patch = await asked.body();
   const subresource = target.part || undefined;
-  const options = { ...writeOptions(asked.query), subresource };
+  const options = { ...writeOptions(asked), subresource };
   const send = (body: unknown, resourceVersion?: string): Promise<ApiAnswer> =>
     door.ask('patch', target.id, { body, options: { ...options, resourceVersion } });
   if (type === MERGE) return written(asked, target, await send(patch, versionIn(patch)));
@@ -33,7 +33,8 @@ export async function patchObject(
     throw new TroupeError('UNSUPPORTED_MEDIA', 'custom resources do not support strategic merge patches');
   }
   if (type === APPLY) {
-    const owned = { ...options, serverSide: true, force: booleanOf(asked.query, 'force') };
+    const fieldManager = asked.query.get('fieldManager') ?? '';
+    const owned = { ...options, fieldManager, serverSide: true, force: booleanOf(asked.query, 'force') };
     return written(asked, target, await door.ask('apply', target.id, { body: patch, options: owned }));
   }
   return written(

@@ -20,7 +20,7 @@ export async function answerPodPart(
 ): Promise<ValueAnswer> {
   const { id, part } = target;
   const write = (body: unknown) =>
-    client.door.ask('patch', id, { body, options: { ...writeOptions(asked.query), subresource: part } });
+    client.door.ask('patch', id, { body, options: { ...writeOptions(asked), subresource: part } });
   switch (`${asked.method} ${part}`) {
     case 'POST binding':
       await write(await asked.body());

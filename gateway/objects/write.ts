@@ -12,22 +12,27 @@ import type { Target } from './target.ts';
 
 interface WriteOptions {
   readonly fieldValidation: string;
-  readonly fieldManager?: string;
+  readonly fieldManager: string;
   readonly dryRun?: true;
 }
 
 /** Options of a write, as the door takes them. Errors: `INVALID`. */
-export function writeOptions(query: URLSearchParams): WriteOptions {
+export function writeOptions({ query, headers }: Asked): WriteOptions {
   const fieldValidation = query.get('fieldValidation') || 'Warn';
   if (!['Strict', 'Warn', 'Ignore'].includes(fieldValidation)) {
     throw unsupported('fieldValidation', fieldValidation, ['Ignore', 'Strict', 'Warn']);
   }
-  const fieldManager = query.get('fieldManager');
+  const fieldManager = query.get('fieldManager') || managerOf(headers['user-agent']);
   return {
     fieldValidation,
-    ...(fieldManager && { fieldManager }),
+    fieldManager,
     ...(isTrial(query.getAll('dryRun')) && { dryRun: true }),
   };
+}
+
+/** As in Kubernetes, the default field manager is the client's name. */
+function managerOf(userAgent = ''): string {
+  return userAgent.split('/')[0]!.slice(0, 128) || 'unknown';
 }
 
 /** Errors: `INVALID` for what is not understood, since it may have meant that nothing is to be changed. */
@@ -49,21 +54,12 @@ export async function createObject({ door }: Client, asked: Asked, target: Targe
   const body = await objectIn(asked, target);
   // The name in the object counts, or one is made up.
   const id = { ...target.id, name: '' };
-  return written(
-    asked,
-    target,
-    await door.ask('create', id, { body, options: writeOptions(asked.query) }),
-    201,
-  );
+  return written(asked, target, await door.ask('create', id, { body, options: writeOptions(asked) }), 201);
 }
 
 export async function replaceObject({ door }: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
   const body = await objectIn(asked, target);
-  return written(
-    asked,
-    target,
-    await door.ask('replace', target.id, { body, options: writeOptions(asked.query) }),
-  );
+  return written(asked, target, await door.ask('replace', target.id, { body, options: writeOptions(asked) }));
 }
 
 export function written(asked: Asked, { kind }: Target, answer: ApiAnswer, status?: number): ValueAnswer {
@@ -78,13 +74,20 @@ async function objectIn(asked: Asked, { kind, id }: Target): Promise<object> {
   if (typeof body !== 'object' || body === null || Array.isArray(body)) {
     throw new TroupeError('BAD_REQUEST', 'the body of the request must be an object');
   }
-  const given = `${body.apiVersion ?? kind.apiVersion}, Kind=${body.kind ?? kind.kind}`;
-  if (given !== `${kind.apiVersion}, Kind=${kind.kind}`) {
-    const text = `${kind.kind} in version "${kind.apiVersion}" cannot be handled as: ${given}`;
-    throw new TroupeError('BAD_REQUEST', text);
+  const { apiVersion = kind.apiVersion, kind: given = kind.kind } = body;
+  if (given !== kind.kind) {
+    const version = String(apiVersion).split('/').at(-1);
+    throw new TroupeError(
+      'BAD_REQUEST',
+      `${given} in version "${version}" cannot be handled as a ${kind.kind}`,
+    );
+  }
+  if (apiVersion !== kind.apiVersion) {
+    const expected = `does not match the expected API version (${kind.apiVersion})`;
+    throw new TroupeError('BAD_REQUEST', `the API version in the data (${apiVersion}) ${expected}`);
   }
   const namespace = body.metadata?.namespace ?? '';
-  if (namespace !== '' && namespace !== id.namespace) {
+  if (kind.namespaced && namespace !== '' && namespace !== id.namespace) {
     const text = 'the namespace of the provided object does not match the namespace sent on the request';
     throw new TroupeError('BAD_REQUEST', text);
   }

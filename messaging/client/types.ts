@@ -29,6 +29,8 @@ export interface ClientOptions {
 export type FieldValidation = 'Strict' | 'Warn' | 'Ignore';
 
 export interface WriteOptions {
+  /** The name under which `managedFields` records the write. Default `troupe`. */
+  readonly fieldManager?: string;
   /** Namespace for objects that specify none. Default `default`. */
   readonly namespace?: string;
   /** Default `Warn`. */
@@ -38,6 +40,8 @@ export interface WriteOptions {
 }
 
 export interface PatchOptions {
+  /** The name under which `managedFields` records the write. Default `troupe`. */
+  readonly fieldManager?: string;
   /** Default `Warn`; `Strict` on a handle. */
   readonly fieldValidation?: FieldValidation;
   readonly dryRun?: boolean;

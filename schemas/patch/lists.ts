@@ -59,7 +59,7 @@ function withChanges(old: readonly Item[], changes: readonly Item[], patch: List
   return items;
 }
 
-function inOrder(
+export function inOrder(
   items: readonly Item[],
   wanted: readonly unknown[],
   before: readonly unknown[],

@@ -8,11 +8,11 @@
 //   $deleteFromPrimitiveList/finalizers: [a]     what leaves a list of single values
 import { TroupeError } from '../errors.ts';
 import { kindOf } from '../kinds.ts';
-import { type Description, describe } from '../meta.ts';
+import type { Description } from '../meta.ts';
 import type { KubeObject } from '../object.ts';
 import { isPlainObject } from '../shape.ts';
 import { type Item, keyOf, mergedList } from './lists.ts';
-import { strategyOf } from './strategy.ts';
+import { descriptionOf, strategyOf } from './strategy.ts';
 
 type Json = Record<string, unknown>;
 
@@ -20,15 +20,10 @@ const ORDER = '$setElementOrder/';
 const LEAVING = '$deleteFromPrimitiveList/';
 const DIRECTIVE = /^\$(patch$|retainKeys$|setElementOrder\/|deleteFromPrimitiveList\/)/;
 
-/** By the type of object; walking a codec takes longer than most patches. */
-const descriptions = new Map<string, Description | undefined>();
-
 /** A changed copy of the object. Errors: `BAD_REQUEST`, naming the field. */
 export function strategicPatch(current: KubeObject, patch: Json): unknown {
-  const type = `${current.apiVersion}/${current.kind}`;
-  const codec = kindOf(current)?.codec;
-  if (codec && !descriptions.has(type)) descriptions.set(type, describe(codec));
-  return mergedObject(current, patch, descriptions.get(type), '');
+  const kind = kindOf(current);
+  return mergedObject(current, patch, kind && descriptionOf(kind), '');
 }
 
 function mergedObject(current: Json, patch: Json, about: Description | undefined, path: string): Json {

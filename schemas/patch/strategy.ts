@@ -1,5 +1,6 @@
 // How a value changes under a strategic merge patch, by what stands beside its codec.
-import type { Description } from '../meta.ts';
+import type { Kind } from '../kind.ts';
+import { type Description, describe } from '../meta.ts';
 
 export interface Strategy {
   /** In Kubernetes' words, as `x-kubernetes-patch-strategy` has them; absent for what simply follows its type. */
@@ -19,4 +20,12 @@ export function strategyOf(field: Description | undefined): Strategy {
   const word = patchStrategy ?? (listType === 'map' || listType === 'set' ? 'merge' : undefined);
   if (!word?.startsWith('merge')) return { merges: false, ...(word && { word }) };
   return { word, merges: true, ...(mergeKey && { mergeKey }) };
+}
+
+const descriptions = new WeakMap<Kind, Description>();
+
+/** Cached, because walking a codec takes longer than most merges. */
+export function descriptionOf(kind: Kind): Description {
+  if (!descriptions.has(kind)) descriptions.set(kind, describe(kind.codec));
+  return descriptions.get(kind)!;
 }

@@ -31,7 +31,7 @@ import { RECONCILE } from '../dispatch/observation.ts';
 import { Reconciler } from '../dispatch/reconciler.ts';
 import { withFacts } from '../events/fact-outbox.ts';
 import { type ActorDefinition, type ActorLimits, tellable } from '../registry/definition.ts';
-import { type ActorRecord, present, stateOf } from '../store/record.ts';
+import { type ActorRecord, present, presentRecord, stateOf } from '../store/record.ts';
 import type { ActivationHost } from './activation-host.ts';
 import { checkFormer, isPartOf } from './carried-out.ts';
 import { announcement, DEADLINE, type Decision, decide, decideVerb, isVerb, type Loaded } from './decide.ts';
@@ -171,9 +171,7 @@ export class Activation {
           mail = this.reconciler.observe(mail, held.now, this.host.world.clock.now());
         }
         decision = isVerb(mail.event)
-          ? await admit(this, mail, held.now, this.host, (outcome, dryRun) =>
-              this.decide(mail, outcome, dryRun),
-            )
+          ? await admit(this, mail, held.now, this.host, (outcome) => this.decide(mail, outcome))
           : this.decide(mail);
       } catch (error) {
         if (presumed) held.forget();
@@ -207,7 +205,8 @@ export class Activation {
    * A creation of what nobody has seen needs no reading first: the compare-and-set tells if that was wrong. One that
    * claims something does, since what it claimed for nothing would have to be swept up.
    */
-  private isSurelyNew({ event }: Mail): boolean {
+  private isSurelyNew({ event, options }: Mail): boolean {
+    if (options?.dryRun) return false;
     const { definition, host } = this;
     if (event.type !== 'object.create' || definition.claim || host.hasSeen(this.key)) return false;
     this.held.presumeAbsent();
@@ -223,17 +222,16 @@ export class Activation {
   }
 
   /** `outcome`: for a write verb, what admission made of it. */
-  private decide(mail: Mail, outcome?: VerbOutcome, dryRun = false): Decision {
+  private decide(mail: Mail, outcome?: VerbOutcome): Decision {
     const { bus, clock } = this.host.world;
     const { id, definition, stepper, held } = this;
     const context = { id, definition, stepper, nowMs: clock.now() };
-    const decision = outcome
-      ? decideVerb(outcome, dryRun, mail, held.now, context)
-      : decide(mail, held.now, context);
+    const decision = outcome ? decideVerb(outcome, mail, held.now, context) : decide(mail, held.now, context);
     if (decision.object && mail.event.type !== 'object.delete') {
       checkObjectSize(id, this.held.now?.record.object, decision.object, bus.maxPayloadBytes);
     }
-    return decision;
+    const record = decision.record && held.versioned(decision.record);
+    return record === decision.record ? decision : Object.assign({}, decision, { record });
   }
 
   /** Reads the record; an unsettled one is asked what it wants, since its last host may have died on the way. */
@@ -283,7 +281,9 @@ export class Activation {
   }
 
   private answer(mail: Mail, decision: Decision, revision = this.held.now?.revision ?? 0): void {
-    const value = decision.object ? present(decision.object, revision) : decision.value;
+    const { object } = decision;
+    const version = this.held.now?.record.actor.objectRevision ?? revision;
+    const value = object && version > 0 ? present(object, version) : (object ?? decision.value);
     mail.answer({ ok: true, value, headers: decision.headers });
   }
 
@@ -302,7 +302,7 @@ export class Activation {
     const result = mail.event.type === 'object.create' ? 'created' : 'configured';
     const value =
       this.definition.isHosted || mail.event.type.startsWith('object.')
-        ? present(record.object, revision)
+        ? presentRecord(record, revision)
         : (this.definition.answer?.(mail.event, record, record.actor.context) ?? { accepted: true });
     mail.answer({ ok: true, value, headers: { [HEADER.result]: result } });
   }
@@ -332,7 +332,8 @@ export class Activation {
   }
 
   private async quarantine(mail: Mail, error: Error): Promise<void> {
-    const record = quarantined(this.held.now!.record, mail, error.message, this.host.world.clock.now());
+    const nowMs = this.host.world.clock.now();
+    const record = this.held.versioned(quarantined(this.held.now!.record, mail, error.message, nowMs));
     const written = await this.held.store(record);
     this.held.follow(record, written);
     this.host.committed(this, record, written);

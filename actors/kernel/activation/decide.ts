@@ -143,7 +143,6 @@ function nothing(value: unknown): Decision {
 /** Decides on a write verb that has passed admission. */
 export function decideVerb(
   outcome: VerbOutcome,
-  dryRun: boolean,
   mail: Mail,
   loaded: Loaded | undefined,
   context: DecideContext,
@@ -151,7 +150,6 @@ export function decideVerb(
   const headers: Record<string, string> = { [HEADER.result]: outcome.result };
   if (outcome.warnings.length > 0) headers[HEADER.warning] = JSON.stringify(fewOf(outcome.warnings));
   const { object } = outcome;
-  if (dryRun) return { ...nothing(undefined), object, headers };
   const isEnding = object.metadata.deletionTimestamp !== undefined;
   if (loaded?.record.actor.quarantine && isEnding && (mail.event.type === 'object.delete' || outcome.event)) {
     return { ...end(object, loaded.record, mail), headers };
@@ -161,6 +159,8 @@ export function decideVerb(
     outcome.event === 'object.created'
       ? begin(object, mail, context)
       : hear(object, outcome.event, loaded!.record, mail, context);
+  // The machine can restore what the write removed, such as its own finalizer or taint.
+  if (loaded && sameJson(loaded.record.object, settled.object)) headers[HEADER.result] = 'unchanged';
   return { headers, ...settled, fact: settled.remove ? 'deleted' : FACTS[outcome.event] };
 }
 

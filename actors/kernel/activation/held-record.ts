@@ -3,9 +3,10 @@
 // next compare-and-set tells.
 import { NEVER } from '../../../messaging/buckets.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { downgraded, newestVersion, upgraded, versionOf } from '../registry/versions.ts';
-import { type ActorRecord, decodeRecord, encodeRecord } from '../store/record.ts';
+import { type ActorRecord, decodeRecord, encodeRecord, objectRevisionOf } from '../store/record.ts';
 import type { ActivationHost } from './activation-host.ts';
 import type { Loaded } from './decide.ts';
 
@@ -15,6 +16,8 @@ export class HeldRecord {
   private readonly definition: ActorDefinition;
   private readonly host: ActivationHost;
   private held: Loaded | undefined;
+  /** The held object of a user's kind, as JSON. Its machine may change the context in place. */
+  private objectJson: string | undefined;
   private known = false;
   /** The revision of what is held, or of its deletion; 0: the store has no entry. */
   private revision = 0;
@@ -65,6 +68,18 @@ export class HeldRecord {
     this.follow(undefined, 0);
   }
 
+  /** The record to store next. An unchanged object keeps its resourceVersion. */
+  versioned(record: ActorRecord): ActorRecord {
+    const { object, actor } = record;
+    const { held, objectJson } = this;
+    const isSame =
+      held && (objectJson ? objectJson === JSON.stringify(object) : sameJson(held.record.object, object));
+    const objectRevision = isSame ? objectRevisionOf(held) : undefined;
+    return objectRevision === actor.objectRevision
+      ? record
+      : { object, actor: Object.assign({}, actor, { objectRevision }) };
+  }
+
   /** Stored in the newest version that every living host can read. Errors: `STALE_REVISION`, `UNSURE`. */
   async store(record: ActorRecord): Promise<number> {
     const readable = this.host.readableByAll(this.id.plural);
@@ -86,6 +101,7 @@ export class HeldRecord {
   /** What was stored is what is held from now on; none: it was removed. */
   follow(record: ActorRecord | undefined, revision: number): void {
     this.held = record && { record, revision };
+    if (this.definition.isHosted) this.objectJson = JSON.stringify(record?.object);
     this.revision = revision;
   }
 

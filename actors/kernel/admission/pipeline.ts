@@ -3,22 +3,24 @@
 //   merge and decode → mutating plugins → schema validation → limits → validating plugins → decide → claims → reserve
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { deleteOptionsOf, isDryRun } from '../../../messaging/verb-options.ts';
+import { hasCode } from '../../../schemas/errors.ts';
 import { inVersion } from '../../../schemas/kind.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { ActivationHost, ActiveActor } from '../activation/activation-host.ts';
 import { type Decision, type Loaded, verbOf } from '../activation/decide.ts';
 import type { Mail } from '../activation/mailbox.ts';
+import { withManagedFields } from '../api/ownership/managed-fields.ts';
 import { performVerb, type VerbOutcome } from '../api/verbs.ts';
 import { type PendingRequest, runPhase } from './chain.ts';
 import type { CommitListener } from './plugin.ts';
 
-/** Admits a write verb and returns the decision to commit. `decide` steps the machine with the admitted object. */
+/** Admits a write verb and returns the decision to commit. `step` steps the machine with the admitted object. */
 export async function admit(
   { id, definition }: ActiveActor,
   mail: Mail,
   loaded: Loaded | undefined,
   host: ActivationHost,
-  decide: (outcome: VerbOutcome, dryRun: boolean) => Decision,
+  step: (outcome: VerbOutcome) => Decision,
 ): Promise<Decision> {
   const { bucket, view, world } = host;
   const verb = verbOf(mail.event)!;
@@ -33,7 +35,11 @@ export async function admit(
   const dryRun = isDryRun(verb === 'delete' ? deleteOptionsOf(body, options) : options);
   const stored = definition.kind;
   const kind = stored.versions?.find(({ apiVersion }) => apiVersion === options.version) ?? stored;
-  const current = loaded && { object: inVersion(loaded.record.object, kind), revision: loaded.revision };
+  const current = loaded && {
+    object: inVersion(loaded.record.object, kind),
+    revision: loaded.revision,
+    actor: loaded.record.actor,
+  };
   const nowMs = world.clock.now();
   const steps = performVerb(
     { verb, body, options },
@@ -76,31 +82,48 @@ export async function admit(
   if (validating) await validating;
 
   const object = inVersion(valid, stored);
-  let decision = decide({ object, event, result, warnings }, dryRun);
+  const decide = (outcome: VerbOutcome) => {
+    try {
+      return dryRun ? orRefuse(() => step(outcome)) : step(outcome);
+    } catch (error) {
+      // As in Kubernetes, an update that fits only without managedFields is stored without them.
+      if (!hasCode(error, 'TOO_LARGE') || options.serverSide) throw error;
+      return step({ ...outcome, object: withManagedFields(outcome.object, undefined) });
+    }
+  };
+  let decision = decide({ object, event, result, warnings });
   if (definition.claim && decision.record && !decision.remove) {
     const claimed = await definition.claim({
       id,
       before,
       after: decision.record.object,
+      dryRun,
       bucket,
       view,
       world,
     });
     if (claimed)
-      decision = decide(
-        { object: { ...object, spec: { ...object.spec, ...claimed } }, event, result, warnings },
-        dryRun,
-      );
+      decision = decide({
+        object: { ...object, spec: { ...object.spec, ...claimed } },
+        event,
+        result,
+        warnings,
+      });
   }
   const reserving = event && runPhase('reserve', chain, request, host);
   if (reserving) await reserving;
+  if (dryRun) return { ...decision, record: undefined, remove: false, effects: [], fact: undefined };
   return afterCommit.length > 0 ? { ...decision, afterCommit } : decision;
 }
 
-/** An exception fails the request. Only the faults of its machine count against an actor. */
 function resume<T>(steps: Generator<unknown, unknown, any>, value?: unknown): T {
+  return orRefuse(() => steps.next(value).value as T);
+}
+
+/** An exception fails the request. Only the faults of its machine in a real write count against an actor. */
+function orRefuse<T>(work: () => T): T {
   try {
-    return steps.next(value).value as T;
+    return work();
   } catch (error) {
     throw asTroupeError(error);
   }

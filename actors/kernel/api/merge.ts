@@ -1,7 +1,10 @@
-// The three-way merge of `apply`, which also removes what the last applied document had and the new one has not.
+// Client-side apply: merges a manifest into an object, and keeps it in the last-applied annotation as kubectl does.
 
+import { kindOf } from '../../../schemas/kinds.ts';
 import { type KubeObject, LAST_APPLIED } from '../../../schemas/object.ts';
-import { mergePatch } from '../../../schemas/patch/merge-patch.ts';
+import { descriptionOf } from '../../../schemas/patch/strategy.ts';
+import { threeWayMerge } from '../../../schemas/patch/three-way.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
 import { isPlainObject } from '../../../schemas/shape.ts';
 import { isTooDeep } from '../../../schemas/validate.ts';
 
@@ -10,21 +13,36 @@ export { LAST_APPLIED };
 /** Kubernetes' limit on annotations. A larger document is noted without values: only keys decide what is removed. */
 const MAX_NOTED_BYTES = 256 * 1024;
 
-type Json = Record<string, unknown>;
-
 /**
  * The object after `apply`: what the document says, less what the last document said and this one does not. `noted`
  * is the document as it may be noted on the object; for what is to be removed only its keys count.
  */
 export function applyDocument(current: KubeObject, document: KubeObject, noted = document): KubeObject {
+  const kind = kindOf(current);
   const last = lastApplied(current);
-  const removals = last ? removed(last, noted) : {};
-  const merged = mergePatch(mergePatch(current, removals), document) as KubeObject;
-  return withLastApplied(merged, noted);
+  const wanted = bare(document);
+  // The annotation lists the keys of a Secret's `stringData` under `data`.
+  if (noted !== document && isPlainObject(noted.data)) {
+    const data = document.data ?? {};
+    wanted.data = isPlainObject(data) ? { ...noted.data, ...data } : data;
+  }
+  wanted.status = document.status;
+  const merged = threeWayMerge(
+    current,
+    last && bare(last),
+    wanted,
+    kind && descriptionOf(kind),
+  ) as KubeObject;
+  const text = current.metadata.annotations?.[LAST_APPLIED];
+  const isNoted =
+    last && sameJson(bare(last), bare(noted)) && merged.metadata.annotations?.[LAST_APPLIED] === text;
+  return isNoted ? merged : withLastApplied(merged, noted);
 }
 
 /** Notes the document on the object for the next `apply`. */
 export function withLastApplied(object: KubeObject, document: KubeObject): KubeObject {
+  // Validation reports the wrong type.
+  if (!isPlainObject(object.metadata.annotations ?? {})) return object;
   const annotations = {
     ...object.metadata.annotations,
     [LAST_APPLIED]: `${noteOf(bare(document))}\n`,
@@ -33,7 +51,7 @@ export function withLastApplied(object: KubeObject, document: KubeObject): KubeO
 }
 
 function noteOf(document: KubeObject): string {
-  const text = JSON.stringify(document);
+  const text = kubectlJson(document);
   if (Buffer.byteLength(text) <= MAX_NOTED_BYTES) return text;
   const keysOf = (values: unknown) =>
     isPlainObject(values) ? Object.fromEntries(Object.keys(values).map((key) => [key, ''])) : values;
@@ -44,38 +62,41 @@ function noteOf(document: KubeObject): string {
   });
 }
 
-function bare(document: KubeObject): KubeObject {
-  const annotations = { ...document.metadata.annotations };
-  delete annotations[LAST_APPLIED];
-  const { status: _status, ...rest } = document;
-  return { ...rest, metadata: { ...document.metadata, annotations } } as KubeObject;
+/** With sorted keys and Go's escapes, so that kubectl finds the annotation unchanged. */
+function kubectlJson(document: KubeObject): string {
+  const sorted = (value: unknown): string => {
+    if (Array.isArray(value)) return `[${value.map(sorted)}]`;
+    if (!isPlainObject(value)) return JSON.stringify(value);
+    const keys = Object.keys(value).filter((key) => value[key] !== undefined);
+    return `{${keys.sort().map((key) => `${JSON.stringify(key)}:${sorted(value[key])}`)}}`;
+  };
+  return sorted(document).replace(
+    /[<>&\u2028\u2029]/g,
+    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+}
+
+/** The manifest without what an export adds. It always has annotations, so that a merge keeps those of others. */
+function bare({ status: _status, ...document }: KubeObject): KubeObject {
+  const given = document.metadata?.annotations ?? {};
+  const annotations = isPlainObject(given) ? { ...given, [LAST_APPLIED]: undefined } : given;
+  const metadata = {
+    ...document.metadata,
+    annotations,
+    managedFields: undefined,
+    creationTimestamp: undefined,
+  };
+  return { ...document, metadata } as unknown as KubeObject;
 }
 
 /** The document that was applied last; undefined when none can be read. */
-export function lastApplied(object: KubeObject): Json | undefined {
+export function lastApplied(object: KubeObject): KubeObject | undefined {
   const text = object.metadata.annotations?.[LAST_APPLIED];
   if (text === undefined) return undefined;
   try {
     const value: unknown = JSON.parse(text);
-    return isPlainObject(value) && !isTooDeep(value) ? value : undefined;
+    return isPlainObject(value) && !isTooDeep(value) ? (value as KubeObject) : undefined;
   } catch {
     return undefined;
   }
-}
-
-/** A merge patch that removes every key of `before` that `after` lacks. */
-function removed(before: Json, after: unknown): Json {
-  const out: Json = {};
-  for (const [key, value] of Object.entries(before)) {
-    const next = isPlainObject(after) && Object.hasOwn(after, key) ? after[key] : undefined;
-    if (next === undefined) out[key] = null;
-    else if (isPlainObject(value)) out[key] = removed(value, next);
-  }
-  return prune(out);
-}
-
-function prune(patch: Json): Json {
-  return Object.fromEntries(
-    Object.entries(patch).filter(([, value]) => !(isPlainObject(value) && Object.keys(value).length === 0)),
-  );
 }

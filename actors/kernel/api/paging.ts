@@ -6,7 +6,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import { inVersion } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Snapshot } from '../store/history.ts';
-import { present } from '../store/record.ts';
+import { presentRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import { type Criteria, selected } from './listing.ts';
 
@@ -60,7 +60,7 @@ export class Pager {
       if (!seen) continue;
       bytes += seen.sizeBytes + ITEM_BYTES;
       if (bytes > maxBytes && items.length > 0) break;
-      items.push(present(inVersion(seen.record.object, kind), seen.revision));
+      items.push(inVersion(presentRecord(seen.record, seen.revision), kind));
       seen.compact();
     }
     const remainingItemCount = keys.length - next;

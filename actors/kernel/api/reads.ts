@@ -13,7 +13,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { type BucketReader, EventReader } from '../events/event-reader.ts';
 import type { VerbHost } from '../registry/definition.ts';
 import { Snapshot } from '../store/history.ts';
-import { decodeRecord, present } from '../store/record.ts';
+import { decodeRecord, objectRevisionOf, presentRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import type { Criteria } from './listing.ts';
 import { Pager, pageBytes, positionOf } from './paging.ts';
@@ -55,8 +55,13 @@ export class Reads {
     const found = await this.inTime(asked);
     if (found.late) return this.remembered(id, revision, found.late);
     const entry = found.value;
+    if (!entry && revision > 0) {
+      // Later commits of actor state may have displaced the entry of the object's current version.
+      const value = await this.object(id);
+      if (value.metadata.resourceVersion === String(revision)) return { value };
+    }
     if (!entry || entry.operation === 'delete') throw notFound(id);
-    return { value: present(decodeRecord(entry.value, key).object, entry.revision) };
+    return { value: presentRecord(decodeRecord(entry.value, key), entry.revision) };
   }
 
   /**
@@ -190,8 +195,8 @@ export class Reads {
   private async remembered(id: ActorId, revision: number, why: TroupeError): Promise<Reply> {
     const view = id.plural === 'events' ? await this.events.startedView : this.host.view;
     const seen = view?.get(keyOf(id));
-    if (!view || !seen || (revision > 0 && seen.revision !== revision)) throw why;
-    const value = present(seen.record.object, seen.revision);
+    if (!view || !seen || (revision > 0 && objectRevisionOf(seen) !== revision)) throw why;
+    const value = presentRecord(seen.record, seen.revision);
     return revision > 0 ? { value } : { value, headers: aged(view.revision) };
   }
 }

@@ -31,12 +31,12 @@ export function* check(
 /** The last-applied annotation that Troupe wrote does not count against the size limit of annotations. */
 export function* checkChanged(
   object: KubeObject,
-  before: KubeObject,
+  before: KubeObject | undefined,
   request: VerbRequest,
   kind: Kind,
 ): Admitting<Validated> {
   const noted = object.metadata.annotations?.[LAST_APPLIED];
-  const isOwn = request.verb === 'apply' || noted === before.metadata.annotations?.[LAST_APPLIED];
+  const isOwn = request.verb === 'apply' || noted === before?.metadata.annotations?.[LAST_APPLIED];
   if (typeof noted !== 'string' || !isOwn) return yield* check(object, request, kind, before);
   const withNote = (one: KubeObject, text: string) =>
     mergePatch(one, { metadata: { annotations: { [LAST_APPLIED]: text } } }) as KubeObject;

@@ -13,16 +13,22 @@ import { timestamp } from '../../../schemas/time.ts';
 import { isTooDeep, MAX_DEPTH } from '../../../schemas/validate.ts';
 import { keepAdmitted } from '../registry/admission.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
+import type { ActorState } from '../store/record.ts';
 import { applyDocument, withLastApplied } from './merge.ts';
-import { applyAsOwner, checkManager, noteUpdate, UNKNOWN_MANAGER } from './ownership/apply.ts';
-import { type Admitting, check, checkChanged } from './validation.ts';
+import { applyAsOwner, checkManager } from './ownership/apply.ts';
+import { isUnchanged, withManagedFields } from './ownership/managed-fields.ts';
+import { checkAndTrack } from './ownership/tracking.ts';
+import { checkRevision, checkUid } from './preconditions.ts';
+import type { Admitting } from './validation.ts';
 import type { Verb, VerbRequest } from './verb-request.ts';
 
 export interface VerbContext {
   readonly id: ActorId;
   readonly definition: ActorDefinition;
   /** The stored object and its revision; undefined when there is none. */
-  readonly current: { readonly object: KubeObject; readonly revision: number } | undefined;
+  readonly current:
+    | { readonly object: KubeObject; readonly revision: number; readonly actor?: ActorState }
+    | undefined;
   /** RFC 3339 with seconds, as Kubernetes writes times. */
   readonly now: string;
   /** Epoch milliseconds of `now`. */
@@ -56,7 +62,9 @@ export function* performVerb(request: VerbRequest, context: VerbContext): Admitt
   checkDepth(body);
   const { subresource } = request.options;
   const part = context.definition.subresources?.get(subresource ?? '');
-  if (subresource !== undefined && ((subresource !== 'status' && !part) || verb !== 'patch')) {
+  const isApply = verb === 'apply' && request.options.serverSide;
+  const isSupported = subresource === 'status' ? verb === 'patch' || isApply : part && verb === 'patch';
+  if (subresource !== undefined && !isSupported) {
     throw new TroupeError('UNSUPPORTED', `${verb} of the subresource ${JSON.stringify(subresource)}`);
   }
   if (verb === 'delete') {
@@ -75,12 +83,13 @@ export function* performVerb(request: VerbRequest, context: VerbContext): Admitt
       const definition = { ...context.definition, checkUpdate: part.checkUpdate };
       return yield* change(part.update(current.object, body), request, { ...context, definition });
     }
-    if (subresource) return yield* changeStatus(body as Partial<KubeObject>, request, context);
-    return yield* change(mergePatch(current.object, body) as KubeObject, request, context);
+    const patch = subresource ? { status: (body as KubeObject).status ?? {} } : body;
+    const wanted = mergePatch(current.object, patch) as KubeObject;
+    return yield* (subresource ? changeStatus : change)(wanted, request, context);
   }
   const document = documentOf(body, context);
   checkRevision(request.options.resourceVersion, context);
-  if (verb === 'apply' && request.options.serverSide) return yield* applyOwned(document, request, context);
+  if (isApply) return yield* applyOwned(document, request, context);
   if (verb === 'create' || (verb === 'apply' && !context.current))
     return yield* create(verb, document, request, context);
   if (verb === 'replace') {
@@ -105,10 +114,11 @@ function* applyOwned(
   const { current, now, definition } = context;
   if (current) checkUid(document.metadata.uid, current.object);
   checkRevision(document.metadata.resourceVersion, context);
-  const { fieldManager: manager = '', force = false } = request.options;
+  const { fieldManager: manager = '', force = false, subresource } = request.options;
   checkManager(manager);
-  const applying = { kind: definition.kind, manager, force, now };
+  const applying = { kind: definition.kind, manager, force, now, subresource };
   const wanted = applyAsOwner(current?.object, stripOwn(document), applying);
+  if (subresource) return yield* changeStatus(wanted, request, context);
   return current
     ? yield* change(wanted, request, context)
     : yield* create('create', wanted, request, context);
@@ -131,10 +141,12 @@ function* create(
       details: { name, kind: plural },
     });
   }
-  if (document.metadata.resourceVersion) {
+  if (verb === 'create' && document.metadata.resourceVersion) {
     throw new TroupeError('BAD_REQUEST', 'resourceVersion should not be set on objects to be created');
   }
-  const { object, warnings } = yield* check(stripOwn(document), request, context.definition.kind);
+  const own = stripOwn(document);
+  const wanted = verb === 'apply' ? withLastApplied(own, notedOf(own, context)) : own;
+  const { object, warnings } = yield* checkAndTrack(wanted, request, context);
   if ((object.metadata.namespace ?? '') !== context.id.namespace) {
     throw new TroupeError('BAD_REQUEST', 'an empty namespace may not be set during creation');
   }
@@ -148,8 +160,7 @@ function* create(
     generation: 1,
   };
   const fresh = { ...object, metadata, status: statusAfter(object, context) };
-  const stored = verb === 'apply' ? withLastApplied(fresh, notedOf(stripOwn(document), context)) : fresh;
-  return { object: stored, event: 'object.created', result: 'created', warnings };
+  return { object: fresh, event: 'object.created', result: 'created', warnings };
 }
 
 function* change(wanted: KubeObject, request: VerbRequest, context: VerbContext): Admitting<VerbOutcome> {
@@ -160,23 +171,19 @@ function* change(wanted: KubeObject, request: VerbRequest, context: VerbContext)
   if (keep.kind !== before.kind || keep.apiVersion !== before.apiVersion) {
     throw new TroupeError('BAD_REQUEST', 'the kind and apiVersion of an object cannot be changed');
   }
-  const checked = yield* checkChanged(keep, before, request, context.definition.kind);
-  const own = {
+  const checked = yield* checkAndTrack(keep, request, context);
+  const object = {
     ...checked.object,
     metadata: keepOwn(checked.object, before).metadata,
     status: statusAfter(checked.object, context),
   };
   for (const field of ['name', 'namespace'] as const) {
-    const value = own.metadata[field];
+    const value = object.metadata[field];
     if (value === before.metadata[field]) continue;
     throw new TroupeError('INVALID', `metadata.${field}: Invalid value: "${value}": field is immutable`);
   }
   const { warnings } = checked;
-  const { serverSide, fieldManager: manager = UNKNOWN_MANAGER } = request.options;
-  checkManager(manager);
-  const { now } = context;
-  const object = serverSide ? own : noteUpdate(before, own, { kind: context.definition.kind, manager, now });
-  if (sameJson(object, before)) return { object: before, event: undefined, result: 'unchanged', warnings };
+  if (isUnchanged(before, object)) return { object: before, event: undefined, result: 'unchanged', warnings };
   context.definition.checkUpdate?.(before, object);
   const specChanged = !sameJson(withoutMeta(object), withoutMeta(before));
   const generation = (before.metadata.generation ?? 1) + (specChanged ? 1 : 0);
@@ -186,20 +193,19 @@ function* change(wanted: KubeObject, request: VerbRequest, context: VerbContext)
 
 /** Only the status of what is given counts, and the kind says which part of it users may write. */
 function* changeStatus(
-  patch: Partial<KubeObject>,
+  wanted: KubeObject,
   request: VerbRequest,
-  { definition, id, ...context }: VerbContext,
+  context: VerbContext,
 ): Admitting<VerbOutcome> {
-  const before = existing({ definition, id, ...context }).object;
+  const { definition, id, current } = context;
+  const before = existing(context).object;
   if (!definition.checkStatus || definition.kind.status === 'inline') {
     throw new TroupeError('UNSUPPORTED', `the status of ${id.plural} cannot be changed by users`);
   }
-  const wanted = mergePatch(before, { status: patch.status ?? {} }) as KubeObject;
-  const { object: checked, warnings } = yield* checkChanged(wanted, before, request, definition.kind);
-  const object = { ...before, status: checked.status };
-  definition.checkStatus(before, object);
-  const isSame = sameJson(object.status, before.status);
-  return isSame
+  const { object: checked, warnings } = yield* checkAndTrack(wanted, request, context);
+  const object = withManagedFields({ ...before, status: checked.status }, checked.metadata.managedFields);
+  definition.checkStatus(before, object, current?.actor?.context);
+  return isUnchanged(before, object)
     ? { object: before, event: undefined, result: 'unchanged', warnings }
     : { object, event: 'object.statusChanged', result: 'configured', warnings };
 }
@@ -266,27 +272,10 @@ export function notFound(id: ActorId): TroupeError {
   return new TroupeError('NOT_FOUND', `${fromToken(id.plural)} "${id.name}" not found`, { details });
 }
 
-/** A request for an object that was here before under this name is not for this one. */
-function checkUid(expected: string | undefined, { metadata }: KubeObject): void {
-  if (!expected || expected === metadata.uid) return;
-  const message = `Precondition failed: UID in precondition: ${expected}, UID in object meta: ${metadata.uid}`;
-  throw new TroupeError('CONFLICT', message);
-}
-
 /** Bounds what recursion over a document may meet. */
 export function checkDepth(body: unknown): void {
   if (!isTooDeep(body)) return;
   throw new TroupeError('BAD_REQUEST', `the object is nested more than ${MAX_DEPTH} levels deep`);
-}
-
-function checkRevision(expected: string | undefined, context: VerbContext): void {
-  const current = context.current;
-  if (!expected || !current || String(expected) === String(current.revision)) return;
-  const { plural, name } = context.id;
-  const message =
-    `Operation cannot be fulfilled on ${fromToken(plural)} "${name}": the object has been modified; ` +
-    'please apply your changes to the latest version and try again';
-  throw new TroupeError('CONFLICT', message, { details: { name, kind: plural } });
 }
 
 function documentOf(body: unknown, context: VerbContext): KubeObject {
@@ -301,6 +290,7 @@ function documentOf(body: unknown, context: VerbContext): KubeObject {
   }
   const metadata = { ...(given.metadata ?? {}), name: given.metadata?.name ?? id.name } as ObjectMeta;
   if (definition.kind.namespaced) metadata.namespace ??= id.namespace;
+  else delete metadata.namespace;
   if (metadata.name !== id.name) {
     const message = `the name of the object (${metadata.name}) does not match the name on the subject (${id.name})`;
     throw new TroupeError('BAD_REQUEST', message);
@@ -332,7 +322,8 @@ function keepOwn(object: KubeObject, before: KubeObject): KubeObject {
 
 /** A write to the object keeps its status, unless the kind has no status subresource. */
 function statusAfter({ status }: KubeObject, { definition, current }: VerbContext): KubeObject['status'] {
-  return definition.kind.status === 'inline' ? status : current?.object.status;
+  const isKept = definition.kind.status === 'inline' || (!current && definition.kind.createsWithStatus);
+  return isKept ? status : current?.object.status;
 }
 
 function withoutMeta(object: KubeObject): unknown {

@@ -9,7 +9,7 @@ import { inVersion } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { changesSince } from '../store/history.ts';
-import { present } from '../store/record.ts';
+import { objectRevisionOf, present, presentRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import type { Change, ViewEntry } from '../store/view-entry.ts';
 import { type Criteria, inNamespace, passes, selected } from './listing.ts';
@@ -168,6 +168,8 @@ async function isGone({ kind, view, message, bus }: WatchRequest, headers: Heade
 }
 
 function eventOf({ now, before, revision }: Change, criteria: Criteria) {
+  // Only the actor's own state has changed.
+  if (now && before && objectRevisionOf(now) <= before.revision) return undefined;
   const isIn = now !== undefined && passes(now.record.object, criteria);
   const wasIn = before !== undefined && passes(before.record.object, criteria);
   if (isIn) return { type: wasIn ? ('MODIFIED' as const) : ('ADDED' as const), object: shown(now) };
@@ -176,7 +178,7 @@ function eventOf({ now, before, revision }: Change, criteria: Criteria) {
 }
 
 function shown(seen: ViewEntry): KubeObject {
-  return present(seen.record.object, seen.revision);
+  return presentRecord(seen.record, seen.revision);
 }
 
 function bookmark(kind: Kind, revision: number, initial: boolean) {

@@ -9,7 +9,7 @@ import { type Criteria, passes } from '../api/listing.ts';
 import { ITEM_BYTES, pageBytes, positionOf, tokenOf } from '../api/paging.ts';
 import { notFound } from '../api/verbs.ts';
 import type { VerbHost } from '../registry/definition.ts';
-import { present } from '../store/record.ts';
+import { presentRecord } from '../store/record.ts';
 import { changesOf, recordIn } from './changes.ts';
 import { indexAt, type PastIndex } from './past-index.ts';
 import { gone, scan } from './window.ts';
@@ -138,9 +138,9 @@ export class PastReads {
     const { bucket, view } = this.host;
     const current = view.get(key);
     if (current?.revision === revision) {
-      const { object } = current.record;
+      const { record } = current;
       current.compact();
-      return present(inVersion(object, kind), revision);
+      return inVersion(presentRecord(record, revision), kind);
     }
     const entry = await (kind.confidential ? bucket.get(key) : bucket.getRevision(key, revision));
     if (entry?.revision !== revision) {
@@ -153,7 +153,7 @@ export class PastReads {
       );
     }
     const record = recordIn(entry);
-    return record && present(inVersion(record.object, kind), revision);
+    return record && inVersion(presentRecord(record, revision), kind);
   }
 }
 

@@ -64,6 +64,8 @@ export interface Claiming {
   readonly before: KubeObject | undefined;
   /** As the change makes it: checked, with its uid. */
   readonly after: KubeObject;
+  /** Finds out what would be claimed, and writes nothing. */
+  readonly dryRun?: boolean;
   readonly bucket: Bucket;
   readonly view: View;
   readonly world: World;

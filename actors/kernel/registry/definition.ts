@@ -150,7 +150,7 @@ export interface ActorDefinition {
    * Validates a user's status update; throws INVALID. The machine then receives `object.statusChanged`, with
    * the new status in its object. If absent, users cannot write the status.
    */
-  readonly checkStatus?: (before: KubeObject, after: KubeObject) => void;
+  readonly checkStatus?: (before: KubeObject, after: KubeObject, context?: Record<string, unknown>) => void;
   readonly subresources?: ReadonlyMap<string, Subresource>;
   readonly checkLimits?: CheckLimits;
   /** Admission plugins, for writes of this kind or of any other. */

@@ -10,7 +10,7 @@ import type { Observe } from '../dispatch/observation.ts';
 import { keyBeside } from '../dispatch/relations.ts';
 import type { ObjectName, ReferenceWatch, SelectorWatch } from '../dispatch/watch.ts';
 import { createObject, deleteObject, type Write, writeObjects } from '../dispatch/writes.ts';
-import { present } from '../store/record.ts';
+import { presentRecord } from '../store/record.ts';
 import type { ViewEntry } from '../store/view-entry.ts';
 import type { EffectScope } from './definition.ts';
 
@@ -98,7 +98,7 @@ export function observeRelated(
     const digest = `${newest}/${hashOf(JSON.stringify([scope.value, generation, revisions]))}`;
     // Copies, since the view is shared with other actors.
     const objects = (entries: ViewEntry[]) =>
-      entries.map(({ record, revision }) => structuredClone(present(record.object, revision)));
+      entries.map(({ record, revision }) => structuredClone(presentRecord(record, revision)));
     return { type: 'related.changed', digest, children: objects(children), watched: objects(watched) };
   };
 }

@@ -43,6 +43,8 @@ export interface ActorState {
   readonly quarantine?: Quarantine;
   /** The facts of the commit whose `applied` is `id`. Only in a cluster that stores facts. */
   readonly outbox?: { readonly id: string; readonly facts: readonly CommittedFact[] };
+  /** The revision at which the object last changed, if this commit left it unchanged. */
+  readonly objectRevision?: number;
   /** The version of its kind's records it is stored in; 1 when left out. */
   readonly version?: number;
 }
@@ -94,7 +96,23 @@ export function stateOf(record: ActorRecord): State {
   };
 }
 
-/** The object as the API shows it: with the revision it was stored at. */
+/** The object's resourceVersion: the revision of its last change. Commits of actor state alone do not count. */
+export function objectRevisionOf({
+  record,
+  revision,
+}: {
+  readonly record: ActorRecord;
+  readonly revision: number;
+}): number {
+  return record.actor.objectRevision ?? revision;
+}
+
+/** The stored object as the API returns it. */
+export function presentRecord(record: ActorRecord, revision: number): KubeObject {
+  return present(record.object, record.actor.objectRevision ?? revision);
+}
+
+/** The object with a resourceVersion. */
 export function present(object: KubeObject, revision: number): KubeObject {
   return { ...object, metadata: { ...object.metadata, resourceVersion: String(revision) } };
 }

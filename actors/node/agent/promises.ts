@@ -20,7 +20,8 @@ interface Promised {
 const NOBODY: Beside = { namespace: '', labels: {}, repels: [] };
 
 export class Promises {
-  private readonly capacity: NodeCapacity;
+  private readonly own: NodeCapacity;
+  private capacity: NodeCapacity;
   private readonly clock: Clock;
   private readonly promised = new Map<string, Promised>();
   private readonly extended = new Map<string, number>();
@@ -31,6 +32,7 @@ export class Promises {
   private repelling = 0;
 
   constructor(capacity: NodeCapacity, clock: Clock) {
+    this.own = capacity;
     this.capacity = capacity;
     this.clock = clock;
   }
@@ -38,6 +40,11 @@ export class Promises {
   get used() {
     const { cpuMillis, memoryBytes, storageBytes, extended } = this;
     return { cpuMillis, memoryBytes, storageBytes, extended, pods: this.promised.size };
+  }
+
+  /** Adds the extended resources that clients have written into the Node's status. */
+  advertise(extended: Readonly<Record<string, number>>): void {
+    this.capacity = { ...this.own, extended: { ...extended, ...this.own.extended } };
   }
 
   /** Promises the room, or says in Kubernetes' words all that is against it. The same pod may ask again. */

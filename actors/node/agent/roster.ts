@@ -63,8 +63,9 @@ export class Roster {
     return this.owners.get(runtimeId);
   }
 
-  offer({ uid, namespace, requests, labels = {}, repels = [], fence }: Offer): OfferAnswer {
+  offer({ uid, namespace, requests, labels = {}, repels = [], extended, fence }: Offer): OfferAnswer {
     this.checkFence(uid, fence);
+    if (extended) this.promises.advertise(extended);
     const reasons = this.promises.offer(uid, requests, { namespace, labels, repels });
     return reasons.length > 0
       ? { granted: false, reason: reasons[0], reasons: [...reasons] }

@@ -2,6 +2,7 @@
 // whoever holds them, in the order in which they may have what comes up. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+import { isParked } from '../binding.ts';
 import type { PodContext } from '../machine.ts';
 import { HELPS } from '../placement/helps.ts';
 import { rankOf } from '../placement/refusals.ts';
@@ -25,17 +26,24 @@ export class Waiting {
   where: Where | undefined;
   /** This host holds it, and has looked at it since. */
   isMine = false;
+  readonly isParked: boolean;
+  /** Scheduling attempts, including the rechecks that were not stored. */
+  attempts: number;
+  /** Monotonic time of the next recheck of a parked pod. */
+  recheckAt = Infinity;
   private readonly object: KubeObject;
   private known: Wanted | undefined;
 
   constructor({ key, revision, record }: ViewEntry, before: Waiting | undefined) {
     const { object, actor } = record;
-    const { asked = {}, helpedBy } = actor.context as Partial<PodContext>;
+    const { asked = {}, helpedBy, attempts = 0 } = actor.context as Partial<PodContext>;
     const { priority, preemptionPolicy } = rankOf(object);
     this.key = key;
     this.revision = revision;
     this.object = object;
     this.isPlacing = actor.value === 'placing';
+    this.isParked = !this.isPlacing && isParked(actor.context);
+    this.attempts = attempts;
     this.priority = priority;
     this.mayPreempt = preemptionPolicy !== 'Never';
     this.createdAt = object.metadata.creationTimestamp ?? '';

@@ -2,13 +2,14 @@
 // its own view: what has changed since it looked, whom that may help, and whether the pod would now fit somewhere. It
 // looks in the order of rank, then age, over all pods of the cluster; room that one of them would take is not there for
 // those behind it, whoever holds them; and it wakes those that it holds itself. So a change costs no write but for pods
-// that have a chance. Nothing rests on it being heard: a pod that is not woken asks again by itself, later each time,
+// that have a chance. Nothing rests on it being heard: a pod that is not woken is rechecked with a back-off,
 // and a host that takes over a shard looks at all that wait there.
 
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { Timer } from '../../../messaging/ports.ts';
 import type { Notify, SourceHost } from '../../kernel/dispatch/watch.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+import { backOffMs } from '../binding.ts';
 import { type NodeTable, nodeTableOf } from '../node-table.ts';
 import { Look } from './look.ts';
 import { Stirs } from './stirs.ts';
@@ -76,6 +77,7 @@ export class Waker {
     const pod = this.waiting.take(key, now);
     if (!pod?.isPlacing && this.woken.delete(key)) this.gather();
     if (!pod || pod.isPlacing) return;
+    if (pod.isParked) pod.recheckAt = this.host.world.clock.monotonic() + backOffMs(pod);
     pod.isMine = this.host.owns(idOfKey(key));
     if (pod.where !== undefined) this.gather();
     this.checkLater();
@@ -132,6 +134,17 @@ export class Waker {
     return pod?.revision === revision && !pod.isPlacing;
   }
 
+  isRecheckDue(key: string, revision: number): boolean {
+    const pod = this.waiting.get(key);
+    return pod?.revision === revision && pod.recheckAt <= this.host.world.clock.monotonic();
+  }
+
+  postponeRecheck(key: string): void {
+    const pod = this.waiting.get(key)!;
+    pod.attempts += 1;
+    pod.recheckAt = this.host.world.clock.monotonic() + backOffMs(pod);
+  }
+
   private checkLater(): void {
     if (this.isStopped || this.checking) return;
     this.checking = this.host.world.clock.after(this.limits.checkMs, () => {
@@ -151,6 +164,7 @@ export class Waker {
       const isMine = this.host.owns(idOfKey(pod.key));
       if (isMine && !pod.isMine) pod.where = 'everywhere';
       pod.isMine = isMine;
+      if (isMine && pod.recheckAt <= now) this.notify(pod.key);
     }
     this.gather();
   }

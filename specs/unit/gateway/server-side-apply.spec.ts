@@ -117,14 +117,15 @@ test('who would change what another has set is told, and may insist', async () =
   expect(Object.keys(ownersOf(forced.value))).toEqual(['one Apply', 'two Apply']);
 });
 
-test('an object that was made in another way belongs to nobody in particular, until somebody applies', async () => {
+test('a create owns its fields and their defaults, under the name of its client', async () => {
   const made = await gateway.ask('POST', PATH.slice(0, -1), {
+    headers: { 'User-Agent': 'shop/1.2 (linux)' },
     body: whole('old', [{ name: 'a', image: 'a:1' }]),
   });
-  expect(made.value.metadata.managedFields).toBeUndefined();
+  expect(Object.keys(ownersOf(made.value))).toEqual(['shop Update']);
   const refused = await apply('two', document('old', { replicas: 4 }));
   expect(refused.value.message).toBe(
-    'Apply failed with 1 conflict: conflict with "before-first-apply" using apps/v1: .spec.replicas',
+    'Apply failed with 1 conflict: conflict with "shop" using apps/v1: .spec.replicas',
   );
   expect((await apply('two', document('old', { minReadySeconds: 4 }))).status).toBe(200);
 });

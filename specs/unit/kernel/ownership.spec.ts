@@ -1,5 +1,7 @@
 // Server-side apply, as kube-apiserver 1.34 did it when it was given the same.
-import { applyAsOwner, noteUpdate } from '../../../actors/kernel/api/ownership/apply.ts';
+import { applyAsOwner } from '../../../actors/kernel/api/ownership/apply.ts';
+import { withManagedFields } from '../../../actors/kernel/api/ownership/managed-fields.ts';
+import { managedAfterUpdate } from '../../../actors/kernel/api/ownership/update.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';
 
@@ -9,7 +11,7 @@ const pod = (spec: object, metadata: object = {}) =>
 const apply = (current: KubeObject | undefined, document: KubeObject, manager: string, force = false) =>
   applyAsOwner(current, document, { kind: podKind, manager, force, now });
 const update = (before: KubeObject, after: KubeObject) =>
-  noteUpdate(before, after, { kind: podKind, manager: 'hand', now });
+  withManagedFields(after, managedAfterUpdate(before, after, { kind: podKind, manager: 'hand', now }));
 const ownersOf = ({ metadata }: KubeObject) =>
   (metadata.managedFields ?? []).map(({ manager, fieldsV1 }) => `${manager} ${JSON.stringify(fieldsV1)}`);
 
@@ -47,9 +49,7 @@ test('selectors and references are one value: half of one is no selector', () =>
   });
 });
 
-test('a change in another way is noted, but only where somebody applies', () => {
-  const plain = pod({ hostname: 'a' });
-  expect(update(plain, pod({ hostname: 'b' }))).toEqual(pod({ hostname: 'b' }));
+test('an update takes over the fields that it changes', () => {
   const applied = apply(undefined, pod({ hostname: 'a', subdomain: 's' }), 'one');
   const changed = update(applied, { ...applied, spec: { hostname: 'b', subdomain: 's' } });
   expect(ownersOf(changed)).toEqual([

@@ -1,8 +1,9 @@
 // `metadata.managedFields`: who set which fields. Kubernetes' form `FieldsV1` is a tree of their names, in which `.`
 // says that a field with parts of its own is also set itself.
 import type { KubeObject } from '../../../../schemas/object.ts';
+import { sameJson } from '../../../../schemas/same-json.ts';
 import { isPlainObject } from '../../../../schemas/shape.ts';
-import { BETWEEN } from './parts.ts';
+import { BETWEEN, type Tree } from './parts.ts';
 
 export interface Owner {
   readonly manager: string;
@@ -15,7 +16,7 @@ export interface Owner {
   readonly paths: ReadonlySet<string>;
 }
 
-type Tree = { [name: string]: Tree };
+export type ManagedFields = KubeObject['metadata']['managedFields'];
 
 export function ownersOf({ metadata, apiVersion }: KubeObject): Owner[] {
   return (metadata.managedFields ?? []).map((entry) => {
@@ -31,13 +32,34 @@ export function ownersOf({ metadata, apiVersion }: KubeObject): Owner[] {
   });
 }
 
-/** The object with these owners; those that own nothing are left out, and so is the field when none is left. */
-export function withOwners(object: KubeObject, owners: readonly Owner[]): KubeObject {
-  const managedFields = owners
+/** Leaves out the managers that own nothing. */
+export function entriesOf(owners: readonly Owner[]): ManagedFields {
+  const entries = owners
     .filter(({ paths }) => paths.size > 0)
     .map(({ paths, ...entry }) => ({ ...entry, fieldsType: 'FieldsV1', fieldsV1: treeOf(paths) }));
-  const { managedFields: _former, ...metadata } = object.metadata;
-  return { ...object, metadata: managedFields.length > 0 ? { ...metadata, managedFields } : metadata };
+  return entries.length > 0 ? entries : undefined;
+}
+
+export function withManagedFields(object: KubeObject, managedFields: ManagedFields): KubeObject {
+  if (object.metadata.managedFields === managedFields) return object;
+  const metadata = Object.assign({}, object.metadata, { managedFields });
+  if (!managedFields) delete metadata.managedFields;
+  return Object.assign({}, object, { metadata });
+}
+
+/** True if the objects differ at most in the times and order of their `managedFields`. Such a write is not stored. */
+export function isUnchanged(before: KubeObject, after: KubeObject): boolean {
+  const comparable = (object: KubeObject) =>
+    ownersOf(object)
+      .map(({ manager, operation, subresource, paths }) =>
+        JSON.stringify([manager, operation, subresource, [...paths].sort()]),
+      )
+      .sort();
+  if (!sameJson(before, withManagedFields(after, before.metadata.managedFields))) return false;
+  return (
+    before.metadata.managedFields === after.metadata.managedFields ||
+    sameJson(comparable(before), comparable(after))
+  );
 }
 
 function pathsIn(tree: unknown, path = ''): string[] {

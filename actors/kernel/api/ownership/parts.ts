@@ -12,13 +12,19 @@ interface Part {
   readonly isOwn: boolean;
 }
 
-/** Path of names → value. What is there and has parts of its own has the value `true`. */
+/** Path of names → value. What is there and has parts of its own has the value `PRESENT`. */
 export type Fields = ReadonlyMap<string, unknown>;
+
+export const PRESENT = Symbol('present');
+
+/** `FieldsV1`: a tree of names. `.` marks a field that has parts and is itself owned. */
+export type Tree = { [name: string]: Tree };
 
 /** Stands between the names of a path. No name of a field has it. */
 export const BETWEEN = '\0';
 
-export function fieldsOf(value: unknown, about: Description | undefined): Fields {
+/** `withParents` adds the fields that only hold other fields. */
+export function fieldsOf(value: unknown, about: Description | undefined, withParents = false): Fields {
   const fields = new Map<string, unknown>();
   const add = (inner: unknown, of: Description | undefined, path: string) => {
     const parts = partsOf(inner, of);
@@ -27,12 +33,26 @@ export function fieldsOf(value: unknown, about: Description | undefined): Fields
       const at = under(path, part.name);
       add(part.value, part.about, at);
       const isEmpty = isPlainObject(part.value) && Object.keys(part.value).length === 0;
-      if ((part.isOwn || isEmpty) && !fields.has(at)) fields.set(at, true);
+      if ((withParents || part.isOwn || isEmpty) && !fields.has(at)) fields.set(at, PRESENT);
     }
   };
   add(value, about, '');
   fields.delete('');
   return fields;
+}
+
+/** The fields that a create sets. Structs such as `spec` exist in an empty object too, so they are not marked. */
+export function createdTree(value: unknown, about: Description | undefined): Tree {
+  const walk = (parts: readonly Part[], isNew: boolean): Tree => {
+    const tree: Tree = isNew && parts.length > 0 ? { '.': {} } : {};
+    for (const part of parts) {
+      const inner = partsOf(part.value, part.about);
+      if (inner?.length === 0 && !isNew && part.name === 'f:metadata') continue;
+      tree[part.name] = inner ? walk(inner, isNew || part.about?.type !== 'object') : {};
+    }
+    return tree;
+  };
+  return walk(partsOf(value, about) ?? [], false);
 }
 
 /** The live value with what is applied. */
@@ -77,18 +97,27 @@ function together(old: readonly Part[], given: readonly Part[]): Part[] {
   return result;
 }
 
-/** The value without the parts at those paths. */
+/**
+ * The value without the released paths. A released list or map keeps the entries that Troupe added, and goes only when
+ * it is empty. A released struct goes with its defaults, unless `keepsStructs` is set.
+ */
 export function without(
   value: unknown,
   about: Description | undefined,
-  isGone: (path: string) => boolean,
+  isReleased: (path: string) => boolean,
+  keepsStructs: boolean,
   path = '',
 ): unknown {
   const parts = partsOf(value, about);
   if (parts === undefined) return value;
-  const kept = parts
-    .filter(({ name }) => !isGone(under(path, name)))
-    .map((part) => ({ ...part, value: without(part.value, part.about, isGone, under(path, part.name)) }));
+  const kept = parts.flatMap((part) => {
+    const at = under(path, part.name);
+    const rest = without(part.value, part.about, isReleased, keepsStructs, at);
+    const goesWhole = part.isOwn || (!keepsStructs && part.about?.type === 'object');
+    return isReleased(at) && (goesWhole || !partsOf(rest, part.about)?.length)
+      ? []
+      : [{ ...part, value: rest }];
+  });
   return joined(value, kept);
 }
 
@@ -104,16 +133,18 @@ function partsOf(value: unknown, about: Description | undefined): Part[] | undef
   if (Array.isArray(value)) return itemsOf(value, about);
   if (!isPlainObject(value) || about?.mapType === 'atomic') return undefined;
   const isMap = about?.type === 'map';
-  return Object.entries(value)
-    .filter(([, inner]) => inner !== null && inner !== undefined)
-    .map(([key, inner]) => {
-      const field = isMap
-        ? about.items
-        : about?.fields && Object.hasOwn(about.fields, key)
-          ? about.fields[key]
-          : undefined;
-      return { name: `f:${key}`, value: inner, about: field, isOwn: isMap };
-    });
+  const parts: Part[] = [];
+  for (const key of Object.keys(value)) {
+    const inner = value[key];
+    if (inner === null || inner === undefined) continue;
+    const field = isMap
+      ? about.items
+      : about?.fields && Object.hasOwn(about.fields, key)
+        ? about.fields[key]
+        : undefined;
+    parts.push({ name: `f:${key}`, value: inner, about: field, isOwn: isMap });
+  }
+  return parts;
 }
 
 function itemsOf(list: readonly unknown[], about: Description | undefined): Part[] | undefined {

@@ -1,0 +1,78 @@
+// Records in `managedFields` the writes that are not server-side applies.
+//
+// Troupe's controllers and clients that name no field manager write as `troupe`. An object that has no other manager
+// stores no `managedFields`, because they follow from the object. That keeps them out of a pod's writes.
+import type { Kind } from '../../../../schemas/kinds.ts';
+import { type KubeObject, LAST_APPLIED } from '../../../../schemas/object.ts';
+import { descriptionOf } from '../../../../schemas/patch/strategy.ts';
+import { afterChange, changeOf, LAST_APPLIED_PATH, ownable, type Writer } from './changes.ts';
+import { entriesOf, type ManagedFields, type Owner, ownersOf, withManagedFields } from './managed-fields.ts';
+import { createdTree } from './parts.ts';
+
+export const DEFAULT_MANAGER = 'troupe';
+/** As in Kubernetes, the oldest updates beyond this number are merged into one entry. */
+const MAX_UPDATERS = 10;
+const ANCIENT = 'ancient-changes';
+
+/** The object with its `managedFields`, whether they are stored or implied. */
+export function withImpliedManager(object: KubeObject, kind: Kind): KubeObject {
+  const { managedFields, creationTimestamp: now } = object.metadata;
+  if (managedFields || now === undefined) return object;
+  return withManagedFields(object, ownedByOne(object, { kind, manager: DEFAULT_MANAGER, now }));
+}
+
+export function managedAfterCreate(object: KubeObject, writer: Writer): ManagedFields {
+  return writer.manager === DEFAULT_MANAGER ? undefined : ownedByOne(object, writer);
+}
+
+function ownedByOne(object: KubeObject, writer: Writer): ManagedFields {
+  const { kind, manager, now: time } = writer;
+  const fieldsV1 = createdTree(ownable(object, writer), descriptionOf(kind));
+  // `kubectl apply --server-side` takes over all fields of this annotation's manager, and removes those that its
+  // manifest lacks. `troupe` also owns fields such as a pod's nodeName.
+  if (manager === DEFAULT_MANAGER) delete fieldsV1['f:metadata']?.['f:annotations']?.[`f:${LAST_APPLIED}`];
+  if (Object.keys(fieldsV1).length === 0) return undefined;
+  return [
+    { manager, operation: 'Update', apiVersion: kind.apiVersion, time, fieldsType: 'FieldsV1', fieldsV1 },
+  ];
+}
+
+/** `after` can have `managedFields` of its own, which replace the stored ones. `[{}]` clears them. */
+export function managedAfterUpdate(before: KubeObject, after: KubeObject, writer: Writer): ManagedFields {
+  const { kind, manager, now, subresource } = writer;
+  const stored = before.metadata.managedFields;
+  const sent = after.metadata.managedFields ?? [];
+  const isGiven = !subresource && sent.some((entry) => stored || entry.manager !== DEFAULT_MANAGER);
+  if (!isGiven && !stored && manager === DEFAULT_MANAGER) return undefined;
+  const change = changeOf(before, after, writer);
+  if (change.isNone) return isGiven ? entriesOf(ownersOf(after)) : stored;
+  const owners = ownersOf(isGiven ? after : withImpliedManager(before, kind)).map((owner) =>
+    afterChange(owner, change),
+  );
+  const former = owners.find(
+    (owner) => owner.manager === manager && owner.operation === 'Update' && owner.subresource === subresource,
+  );
+  const paths = new Set([...(former?.paths ?? []), ...change.set.keys()]);
+  if (manager === DEFAULT_MANAGER) paths.delete(LAST_APPLIED_PATH);
+  const own: Owner = {
+    manager,
+    operation: 'Update',
+    apiVersion: kind.apiVersion,
+    time: now,
+    subresource,
+    paths,
+  };
+  return entriesOf(capped([...owners.filter((owner) => owner !== former), own]));
+}
+
+/** `owners` are in the order of their last write. */
+function capped(owners: readonly Owner[]): readonly Owner[] {
+  const updaters = owners.filter(({ operation, paths }) => operation === 'Update' && paths.size > 0);
+  if (updaters.length <= MAX_UPDATERS) return owners;
+  const old = updaters.filter(
+    ({ manager }, index) => manager === ANCIENT || index <= updaters.length - MAX_UPDATERS,
+  );
+  const paths = new Set(old.flatMap((owner) => [...owner.paths]));
+  const ancient = { ...old.at(-1)!, manager: ANCIENT, subresource: undefined, paths };
+  return [ancient, ...owners.filter((owner) => !old.includes(owner))];
+}

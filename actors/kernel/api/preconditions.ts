@@ -1,0 +1,25 @@
+// The preconditions of a write: the object's UID and resourceVersion.
+import { fromToken } from '../../../messaging/identity.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { VerbContext } from './verbs.ts';
+
+/** A request for an object that was here before under this name is not for this one. */
+export function checkUid(expected: string | undefined, { metadata }: KubeObject): void {
+  if (!expected || expected === metadata.uid) return;
+  const message = `Precondition failed: UID in precondition: ${expected}, UID in object meta: ${metadata.uid}`;
+  throw new TroupeError('CONFLICT', message);
+}
+
+export function checkRevision(expected: string | undefined, context: VerbContext): void {
+  const current = context.current;
+  if (!expected || !current) return;
+  // The object was the same at every revision since its last change.
+  const { revision, actor } = current;
+  if (Number(expected) >= (actor?.objectRevision ?? revision) && Number(expected) <= revision) return;
+  const { plural, name } = context.id;
+  const message =
+    `Operation cannot be fulfilled on ${fromToken(plural)} "${name}": the object has been modified; ` +
+    'please apply your changes to the latest version and try again';
+  throw new TroupeError('CONFLICT', message, { details: { name, kind: plural } });
+}

@@ -1,0 +1,65 @@
+// The part of a Node's status that clients write: extended resources, their own conditions, and any other field that
+// the node's agent does not report. For a Node without an agent, that is the whole status.
+import { Findings } from '../../schemas/findings.ts';
+import { type NodeStatus, nodeKind } from '../../schemas/node.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { sameJson } from '../../schemas/same-json.ts';
+import { decodeObject, invalid } from '../../schemas/validate.ts';
+import type { NodeContext } from './machine.ts';
+
+const RESOURCES = ['capacity', 'allocatable'] as const;
+
+/** The status without what the agent reports. */
+export function clientStatusOf({ object, described }: NodeContext): NodeStatus | undefined {
+  const status = object.status as NodeStatus | undefined;
+  if (!status || !described) return status;
+  const reported = described as NodeStatus;
+  const conditions = status.conditions?.filter(
+    ({ type }) => !reported.conditions?.some((one) => one.type === type),
+  );
+  return { ...omit(status, reported), capacity: omit(status.capacity, reported.capacity), conditions };
+}
+
+/** The agent's report wins. As with a kubelet, the capacity of an extended resource is all allocatable. */
+export function joinedStatus({ described, clientStatus }: NodeContext): NodeStatus {
+  const reported = (described ?? {}) as NodeStatus;
+  if (!clientStatus) return reported;
+  if (!described) return { allocatable: clientStatus.capacity, ...clientStatus };
+  const { conditions = [] } = reported;
+  const added = clientStatus.conditions?.filter(({ type }) => !conditions.some((one) => one.type === type));
+  const joined = { ...clientStatus, ...reported, conditions: [...conditions, ...(added ?? [])] };
+  for (const field of RESOURCES) joined[field] = { ...clientStatus.capacity, ...reported[field] };
+  return joined;
+}
+
+/** Refuses a change to a value that the agent reports. Such a value can be left out, and is then kept. */
+export function checkNodeStatus(
+  before: KubeObject,
+  after: KubeObject,
+  { described }: Partial<NodeContext> = {},
+): void {
+  // Decoding normalizes quantities and drops zero values, as it did in `after`.
+  const decoded = decodeObject(before, { strict: false, kind: nodeKind });
+  const was = valuesOf(decoded._tag === 'Right' ? decoded.right.object.status : before.status);
+  const reported = valuesOf(described);
+  const findings = new Findings();
+  for (const [path, value] of valuesOf(after.status)) {
+    if (reported.has(path) && !sameJson(value, was.get(path)))
+      findings.forbidden(`status.${path}`, "only the node's agent may set it");
+  }
+  if (!findings.clean) throw invalid(nodeKind, before.metadata.name, findings.causes);
+}
+
+function valuesOf(status: NodeStatus = {}): Map<string, unknown> {
+  const { capacity: _capacity, allocatable: _allocatable, conditions = [], ...rest } = status;
+  const values = new Map<string, unknown>(Object.entries(rest));
+  for (const field of RESOURCES) {
+    for (const [name, amount] of Object.entries(status[field] ?? {})) values.set(`${field}[${name}]`, amount);
+  }
+  for (const condition of conditions) values.set(`conditions[${condition.type}]`, condition);
+  return values;
+}
+
+function omit<T extends object>(values: T | undefined, keys: object = {}): T {
+  return Object.fromEntries(Object.entries(values ?? {}).filter(([key]) => !Object.hasOwn(keys, key))) as T;
+}

@@ -1,0 +1,48 @@
+// OpenAPI v2. The JSON form is converted from the v3 documents of the built-in kinds. The protobuf form is empty:
+// kubectl reads it only before it reports an unknown kind, and fails without it.
+import type { Kind } from '../../schemas/kinds.ts';
+import { VERSION } from '../../schemas/version.ts';
+import type { Answer } from '../answers.ts';
+import { openapiOf } from './documents.ts';
+
+const REQUESTED_TYPE = 'application/com.github.proto-openapi.spec.v2@v1.0+protobuf';
+/** Go cannot parse the media type that it requests. */
+const RETURNED_TYPE = REQUESTED_TYPE.replace('@', '.');
+/** Field 1, `swagger`: the version. All others are absent. */
+const EMPTY_DOCUMENT = '\n\x032.0';
+const JSON_TYPE = 'application/json';
+
+const texts = new WeakMap<readonly Kind[], string>();
+
+export function openapiV2(kinds: readonly Kind[], accept = ''): Answer {
+  if (accept.includes(REQUESTED_TYPE)) return { text: EMPTY_DOCUMENT, type: RETURNED_TYPE };
+  if (!texts.has(kinds)) texts.set(kinds, swaggerOf(kinds));
+  return { text: texts.get(kinds)!, type: JSON_TYPE };
+}
+
+function swaggerOf(kinds: readonly Kind[]): string {
+  const swagger = { swagger: '2.0', info: { title: 'Troupe', version: VERSION }, paths: {}, definitions: {} };
+  for (const version of new Set(kinds.map(({ apiVersion }) => apiVersion))) {
+    const { paths, components } = openapiOf(version, kinds) as {
+      paths: object;
+      components: { schemas: object };
+    };
+    Object.assign(swagger.paths, paths);
+    Object.assign(swagger.definitions, components.schemas);
+  }
+  return JSON.stringify(swagger, (_key, value) => inV2(value)).replaceAll(
+    '#/components/schemas/',
+    '#/definitions/',
+  );
+}
+
+/** Rewrites one node that v2 spells differently. */
+function inV2(node: any): unknown {
+  if (Array.isArray(node?.oneOf)) return { ...node, oneOf: undefined, type: 'string' };
+  if (Array.isArray(node?.allOf)) return { ...node, allOf: undefined, ...node.allOf[0] };
+  if (node?.in === 'query' || node?.in === 'path') return { ...node, schema: undefined, ...node.schema };
+  if (node?.content?.[JSON_TYPE]) return { ...node, content: undefined, ...node.content[JSON_TYPE] };
+  if (!node?.requestBody) return node;
+  const body = { name: 'body', in: 'body', required: true, ...node.requestBody };
+  return { ...node, requestBody: undefined, parameters: [body, ...node.parameters] };
+}

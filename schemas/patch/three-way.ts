@@ -1,0 +1,75 @@
+// The three-way merge of client-side apply. It sets what the manifest has, removes what only the last applied manifest
+// had, and keeps the rest of the live object. Without a description, as for custom resources, lists are replaced.
+import type { Description } from '../meta.ts';
+import { isPlainObject } from '../shape.ts';
+import { inOrder } from './lists.ts';
+import { strategyOf } from './strategy.ts';
+
+export function threeWayMerge(
+  live: unknown,
+  last: unknown,
+  wanted: unknown,
+  about: Description | undefined,
+): unknown {
+  const { merges, word } = strategyOf(about);
+  if (!merges) return wanted;
+  if (Array.isArray(wanted)) {
+    if (about?.type !== 'array' || !Array.isArray(live)) return wanted;
+    return mergeList(live, Array.isArray(last) ? last : [], wanted, about);
+  }
+  if (!isPlainObject(wanted)) return wanted;
+  const [result, former, given] = [entriesOf(live), entriesOf(last), entriesOf(wanted)];
+  const removable = word === 'retainKeys' && given.size > 0 ? result : former;
+  for (const key of removable.keys()) if (!given.has(key)) result.delete(key);
+  for (const [key, value] of given) {
+    const field = about?.type === 'map' ? about.items : about?.fields?.[key];
+    if (value !== null) result.set(key, threeWayMerge(result.get(key), former.get(key), value, field));
+    else if (result.get(key) !== null) result.delete(key);
+  }
+  return Object.fromEntries(result);
+}
+
+function entriesOf(value: unknown): Map<string, unknown> {
+  return new Map(
+    isPlainObject(value) ? Object.entries(value).filter(([, inner]) => inner !== undefined) : [],
+  );
+}
+
+function mergeList(live: unknown[], last: unknown[], wanted: unknown[], about: Description): unknown[] {
+  const { items, mergeKey, listMapKeys, patchStrategy } = about;
+  const keyOf = (item: unknown, fields: readonly string[] | undefined) =>
+    JSON.stringify(
+      fields && isPlainObject(item)
+        ? fields.map((name) => item[name] || items?.fields?.[name]?.default)
+        : item,
+    );
+  const short = mergeKey === undefined ? listMapKeys : [mergeKey];
+  // A port can be listed for both TCP and UDP. kubectl confuses the two; here the other keys tell them apart.
+  const isAmbiguous = [live, last, wanted].some(
+    (list) => new Set(list.map((item) => keyOf(item, short))).size < list.length,
+  );
+  const indexed = (list: unknown[]) =>
+    byKey(list, (item) => keyOf(item, (isAmbiguous && listMapKeys) || short));
+  const [result, former, given] = [indexed(live), indexed(last), indexed(wanted)];
+  const liveOrder = [...result.keys()];
+  const item =
+    patchStrategy === 'merge,retainKeys' ? { ...items!, patchStrategy: 'retainKeys' as const } : items;
+  for (const key of former.keys()) if (!given.has(key)) result.delete(key);
+  for (const [key, value] of given)
+    result.set(key, threeWayMerge(result.get(key), former.get(key), value, item));
+  return inOrder([...result.keys()], [...given.keys()], liveOrder, (key) => key).map((key) =>
+    result.get(key as string),
+  );
+}
+
+/** Items with the same key, such as a repeated environment variable, are numbered. */
+function byKey(list: unknown[], keyOf: (item: unknown) => string): Map<string, unknown> {
+  const counts = new Map<string, number>();
+  return new Map(
+    list.map((item) => {
+      const key = keyOf(item);
+      counts.set(key, (counts.get(key) ?? 0) + 1);
+      return [`${key} ${counts.get(key)}`, item];
+    }),
+  );
+}

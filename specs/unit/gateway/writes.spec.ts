@@ -1,0 +1,156 @@
+// Field managers, status writes, dry runs and resource versions, over HTTPS and through the library.
+import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
+
+let gateway: ClusterGateway;
+const warnings: string[] = [];
+beforeAll(async () => {
+  gateway = await startSpecGateway({ nodes: 1, onWarning: (warning) => warnings.push(warning) });
+});
+afterAll(() => gateway.close());
+
+const CORE = '/api/v1/namespaces/default';
+const object = (kind: string, name: string, rest: object): any => ({
+  apiVersion: 'v1',
+  kind,
+  metadata: { name },
+  ...rest,
+});
+const containers = [{ name: 'main', image: 'nginx' }];
+const send = async (method: string, path: string, body?: object, type?: string) =>
+  (await gateway.ask(method, path, { body, type })).value;
+const patch = (path: string, body: object) =>
+  send('PATCH', path, body, 'application/strategic-merge-patch+json');
+const apply = (path: string, body: object) => send('PATCH', path, body, 'application/apply-patch+yaml');
+const managersOf = ({ metadata }: any) => metadata.managedFields.map(({ manager }: any) => manager);
+const typesOf = ({ status }: any) => status.conditions.map(({ type }: any) => type);
+const running = (name: string) =>
+  gateway.cluster.pod(name).until(({ status }) => status?.phase === 'Running');
+
+test('the manager of an unnamed write is shown, and stored only once another manager writes', async () => {
+  const path = `${CORE}/configmaps/implied`;
+  const stored = await gateway.cluster.create(object('ConfigMap', 'implied', { data: { a: '1' } }));
+  expect(stored.metadata.managedFields).toBeUndefined();
+  const shown = await send('GET', path);
+  expect(shown.metadata.managedFields).toMatchObject([
+    { manager: 'troupe', fieldsV1: { 'f:data': { '.': {}, 'f:a': {} } } },
+  ]);
+  expect(await send('PUT', path, shown)).toEqual(shown);
+  expect(managersOf(await patch(`${path}?fieldManager=editor`, { data: { b: '2' } }))).toEqual([
+    'troupe',
+    'editor',
+  ]);
+});
+
+test('the oldest of many updaters are merged', async () => {
+  let last = await gateway.cluster.create(object('ConfigMap', 'many', {}));
+  for (const name of 'abcdefghijkl')
+    last = await gateway.cluster.patch('cm', 'many', { data: { [name]: '' } }, { fieldManager: name });
+  expect(managersOf(last)).toEqual(['ancient-changes', ...'defghijkl']);
+});
+
+test('an object that fits only without managedFields is stored without them', async () => {
+  const labels = Object.fromEntries(
+    Array.from({ length: 9_000 }, (_, index) => [`${index}`.padStart(60, 'k'), '']),
+  );
+  const large = object('Namespace', '', { metadata: { name: 'large', labels } });
+  const { metadata } = await gateway.cluster.create(large, { fieldManager: 'one' });
+  expect([metadata.name, metadata.managedFields]).toEqual(['large', undefined]);
+});
+
+test('apply on status adds and removes only its own conditions', async () => {
+  await gateway.cluster.create(object('Pod', 'gated', { spec: { containers } }));
+  await running('gated');
+  const as = (manager: string, status: object) =>
+    apply(
+      `${CORE}/pods/gated/status?fieldManager=${manager}`,
+      object('Pod', 'gated', { spec: { hostname: 'x' }, status }),
+    );
+  const gate = (status: string) => ({ conditions: [{ type: 'example.com/gate', status }] });
+  const added = await as('one', gate('True'));
+  expect(typesOf(added)).toEqual(expect.arrayContaining(['Ready', 'example.com/gate']));
+  expect(added.spec.hostname).toBeUndefined();
+  expect((await as('two', gate('False'))).message).toContain('conflict with "one" with subresource "status"');
+  expect(typesOf(await as('one', {}))).toEqual(typesOf(added).slice(0, -1));
+});
+
+test('a Node without an agent has the status that clients write', async () => {
+  const node = object('Node', 'paper', {
+    spec: { unschedulable: true },
+    status: { capacity: { memory: '1Gi' } },
+  });
+  expect((await send('POST', '/api/v1/nodes', node)).status.allocatable).toEqual({ memory: '1Gi' });
+  const { status } = await patch('/api/v1/nodes/paper/status', { status: { capacity: { cpu: '2' } } });
+  expect(status.capacity).toEqual({ cpu: '2', memory: '1Gi' });
+});
+
+test('a pod can use an extended resource that a client adds to a Node', async () => {
+  const path = '/api/v1/nodes/n1/status';
+  const limits = { 'example.com/dongle': '1' };
+  await gateway.cluster.create(
+    object('Pod', 'dongle', { spec: { containers: [{ ...containers[0], resources: { limits } }] } }),
+  );
+  const node = await patch(path, {
+    status: { capacity: limits, conditions: [{ type: 'KernelDeadlock', status: 'False' }] },
+  });
+  expect(typesOf(node)).toEqual(expect.arrayContaining(['Ready', 'KernelDeadlock']));
+  await running('dongle');
+  expect((await patch(path, { status: { capacity: { cpu: '999' } } })).message).toContain(
+    'status.capacity[cpu]: Forbidden',
+  );
+  const { status } = await patch(path, { status: { capacity: { 'example.com/dongle': null } } });
+  expect(Object.keys(status.allocatable)).not.toContain('example.com/dongle');
+});
+
+test.each([
+  object('Service', 'dry', { spec: { type: 'NodePort', ports: [{ port: 80 }] } }),
+  object('Job', 'dry', {
+    apiVersion: 'batch/v1',
+    spec: { suspend: true, template: { spec: { restartPolicy: 'Never', containers } } },
+  }),
+  object('PersistentVolumeClaim', 'dry', {
+    spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '1Gi' } } },
+  }),
+  object('Pod', 'dry', { spec: { containers, automountServiceAccountToken: false } }),
+  object('Namespace', 'dry', {}),
+])('a dry run of a $kind returns what the create returns', async (manifest) => {
+  const comparable = (one: any) =>
+    JSON.stringify({ ...one, metadata: { ...one.metadata, resourceVersion: undefined } })
+      .replaceAll(one.metadata.uid, 'uid')
+      .replace(/"[\d-]+T[\d:]+Z"/g, 'time');
+  const dry = await gateway.cluster.create(manifest, { dryRun: true });
+  expect(dry.metadata.resourceVersion).toBeUndefined();
+  expect(comparable(dry)).toBe(comparable(await gateway.cluster.create(manifest)));
+});
+
+test('a dry run claims no node port, and refuses one that is taken', async () => {
+  const create = (name: string, dryRun: boolean) =>
+    gateway.cluster.create(
+      object('Service', name, { spec: { type: 'NodePort', ports: [{ port: 80, nodePort: 30_001 }] } }),
+      { dryRun },
+    );
+  await create('first', true);
+  await create('second', false);
+  await expect(create('first', true)).rejects.toThrow('provided port is already allocated');
+});
+
+test('warnings reach the library and HTTPS clients', async () => {
+  await gateway.cluster.apply('{apiVersion: v1, kind: ConfigMap, metadata: {name: a, name: b}, dta: 1}');
+  expect(warnings).toEqual([
+    'manifest:1: duplicate key "name"; the last value is used',
+    'unknown field "dta"',
+  ]);
+  const { headers } = await gateway.ask('POST', `${CORE}/configmaps`, {
+    body: object('ConfigMap', 'c', { dta: 1 }),
+  });
+  expect(headers.warning).toBe('299 - "unknown field \\"dta\\""');
+});
+
+test('discovery has storage version hashes, and OpenAPI v2 has every definition that it refers to', async () => {
+  expect((await send('GET', '/api/v1')).resources).toContainEqual(
+    expect.objectContaining({ name: 'pods', storageVersionHash: 'xPOwRZ+Yhw8=' }),
+  );
+  const { text, value } = await gateway.ask('GET', '/openapi/v2');
+  const names = [...text.matchAll(/"\$ref":"#\/definitions\/([^"]+)"/g)].map(([, name]) => name!);
+  expect(names).toContain('io.k8s.api.core.v1.PodSpec');
+  expect(names.filter((name) => !value.definitions[name])).toEqual([]);
+});
