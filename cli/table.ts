@@ -65,7 +65,7 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'patch',
-    about: 'Update fields of a resource with a JSON merge patch',
+    about: 'Update fields of a resource',
     load: () => import('./commands/patch.ts'),
   },
   {

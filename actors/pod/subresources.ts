@@ -8,6 +8,7 @@ import { checkEphemeralUpdate, checkNewPod, checkPodUpdate } from '../../schemas
 import { invalid } from '../../schemas/validate.ts';
 import type { AdmissionPlugin } from '../kernel/admission/plugin.ts';
 import type { Subresource } from '../kernel/registry/definition.ts';
+import { resize } from './resize.ts';
 
 const binding: Subresource = {
   update(pod: Pod, { metadata, target }) {
@@ -45,6 +46,7 @@ const ephemeralContainers: Subresource = {
 export const POD_SUBRESOURCES: ReadonlyMap<string, Subresource> = new Map([
   ['binding', binding],
   ['ephemeralcontainers', ephemeralContainers],
+  ['resize', resize],
 ]);
 
 /** Keeps a new pod from bypassing the rules of these subresources. */

@@ -44,6 +44,7 @@ const PARTS: Readonly<Record<string, Readonly<Record<string, Part>>>> = {
     eviction: { kind: 'Eviction', group: 'policy', version: 'v1', verbs: ['create'] },
     exec: { kind: 'PodExecOptions', verbs: STREAM },
     log: { kind: 'Pod', verbs: ['get'] },
+    resize: { kind: 'Pod', verbs: ['get', 'patch', 'update'] },
     portforward: { kind: 'PodPortForwardOptions', verbs: STREAM },
   },
 };

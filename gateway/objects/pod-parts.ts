@@ -1,4 +1,4 @@
-// The subresources that change a pod's spec: `binding` and `ephemeralcontainers`.
+// The subresources that change a pod's spec: `binding`, `ephemeralcontainers` and `resize`.
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -10,7 +10,7 @@ import { getObject } from './read.ts';
 import type { Target } from './target.ts';
 import { writeOptions, written } from './write.ts';
 
-export const POD_PARTS: readonly string[] = ['binding', 'ephemeralcontainers'];
+export const POD_PARTS: readonly string[] = ['binding', 'ephemeralcontainers', 'resize'];
 
 export async function answerPodPart(
   client: Client,
@@ -28,10 +28,14 @@ export async function answerPodPart(
         status: 201,
         value: { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success', code: 201 },
       };
+    case 'GET resize':
     case 'GET ephemeralcontainers':
       return getObject(client, asked, target);
+    case 'PATCH resize':
     case 'PATCH ephemeralcontainers':
       return patchObject(client, asked, target, limits);
+    case 'PUT resize':
+      return written(asked, target, await write(await asked.body()));
     case 'PUT ephemeralcontainers': {
       const { metadata, spec } = ((await asked.body()) ?? {}) as Partial<Pod>;
       const ephemeralContainers = spec?.ephemeralContainers ?? null;

@@ -48,7 +48,7 @@ export interface PatchOptions {
   /** Fail with CONFLICT if the object has changed since this revision. */
   readonly resourceVersion?: string;
   /** Patch only the status. For a Pod, only conditions that its node does not set. */
-  readonly subresource?: 'status' | 'binding' | 'ephemeralcontainers';
+  readonly subresource?: 'status' | 'binding' | 'ephemeralcontainers' | 'resize';
 }
 
 export interface DeleteOptions {

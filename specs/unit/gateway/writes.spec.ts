@@ -154,3 +154,16 @@ test('discovery has storage version hashes, and OpenAPI v2 has every definition 
   expect(names).toContain('io.k8s.api.core.v1.PodSpec');
   expect(names.filter((name) => !value.definitions[name])).toEqual([]);
 });
+
+test('the CPU and memory of a pod can be resized until it has a node', async () => {
+  const sized = (requests: object) => ({
+    spec: { containers: [{ ...containers[0], resources: { requests } }] },
+  });
+  const resize = (requests: object) => patch(`${CORE}/pods/huge/resize`, sized(requests));
+  await gateway.cluster.create(object('Pod', 'huge', sized({ cpu: '999' })));
+  expect((await resize({ 'ephemeral-storage': '1Gi' })).message).toContain('only cpu and memory');
+  expect((await resize({ cpu: null })).message).toContain('QOS Class may not change');
+  expect(await resize({ cpu: '100m' })).toMatchObject(sized({ cpu: '100m' }));
+  await running('huge');
+  expect((await resize({ cpu: '200m' })).message).toContain('assigned to a node cannot be resized');
+});

@@ -50,3 +50,18 @@ test('equality of JSON does not mind the order of keys, but does mind that of li
   expect(sameJson([1, 2], [2, 1])).toBe(false);
   expect(sameJson({ a: 1 }, { a: 1, b: null })).toBe(false);
 });
+
+test('apply tells ports apart by protocol, and keeps repeated variables', () => {
+  const pod = (ports: object[], env: object[]) =>
+    object({ spec: { containers: [{ name: 'a', ports, env }] } });
+  const [tcp, udp] = [{ containerPort: 53 }, { containerPort: 53, protocol: 'UDP' }];
+  const [one, two] = [
+    { name: 'A', value: '1' },
+    { name: 'A', value: '2' },
+  ];
+  let live = object({});
+  for (const manifest of [pod([tcp], [one]), pod([udp, tcp], [one, { name: 'B' }, two]), pod([udp], [two])]) {
+    live = applyDocument(live, manifest);
+    expect(live.spec).toEqual(manifest.spec);
+  }
+});
