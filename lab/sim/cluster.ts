@@ -1,158 +1,108 @@
-// A whole cluster out of one number: hosts, nodes and clients as processes on one simulated network, the faults and the
-// nemesis, and the three phases — faults under load, healing, and then everything has to settle.
-
-import { keyOf } from '../../messaging/identity.ts';
-import { type MemoryNetwork, memoryNetwork, seededRandom } from '../../messaging/memory/index.ts';
-import type { Bucket, Random, Trace } from '../../messaging/ports.ts';
+// The core of every simulation: one timeline, one network with its fault rules, the processes on it, and the trace.
+// Everything that is random derives from the seed.
+import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
+import { type Client, clientOf } from '../../messaging/client/index.ts';
+import {
+  type MemoryNetwork,
+  memoryNetwork,
+  type NetworkFaults,
+  seededRandom,
+} from '../../messaging/memory/index.ts';
+import type { Entry, Random, Trace } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
+import { labelOf, ObjectIndex } from '../engine/objects.ts';
+import type { Seed } from '../engine/result.ts';
 import { ProcessClock } from './clock.ts';
-import { SimFaults } from './faults.ts';
-import { History } from './history.ts';
-import { type Broken, Invariants } from './invariants.ts';
-import { labKinds } from './kinds.ts';
-import { Nemesis, WRONG_MS } from './nemesis.ts';
-import { ModelNode, RealNode, type SimNode } from './nodes.ts';
+import { NetworkRules } from './network.ts';
 import { type ProcessOptions, SimProcess } from './process.ts';
-import { SimHost } from './sim-host.ts';
-import { drawSwarm, isOrderly, type Swarm } from './swarm.ts';
 import { Timeline } from './timeline.ts';
-import { SimClient } from './workload.ts';
+import { CLUSTER, SimTrace } from './trace.ts';
 
-export const CLUSTER = 'sim';
-/** Clocks of hosts may jump by so much, beside the skew. */
-const JUMPS_MS = 5_000;
-
-export interface SimOptions {
-  readonly seed: number | string;
-  /** Puts something in front of every host's buckets: how a fault is planted. */
-  readonly wrapBucket?: (bucket: Bucket) => Bucket;
-  readonly swarm?: Partial<Swarm>;
+export interface SimClusterOptions {
+  readonly seed: Seed;
+  readonly shards: number;
+  /** Timers of the same instant run in a random order. */
+  readonly drawnTies?: boolean;
+  /** The trace keeps its events, not only its hash. */
+  readonly keepsEvents?: boolean;
 }
 
 export class SimCluster {
-  readonly seed: number | string;
-  readonly swarm: Swarm;
+  readonly shards: number;
+  readonly random: Random;
   readonly timeline: Timeline;
-  readonly history: History;
-  readonly faults: SimFaults;
+  /** The true time, which no fault changes. */
+  readonly clock: ProcessClock;
+  readonly trace: SimTrace;
   readonly network: MemoryNetwork;
-  readonly invariants: Invariants;
-  readonly hosts: SimHost[] = [];
-  readonly agents: SimNode[] = [];
-  readonly clients: SimClient[] = [];
-  readonly clientProcesses: SimProcess[] = [];
-  readonly nemesis: Nemesis;
-  private readonly random: Random;
-  private readonly options: SimOptions;
-  private processes = 0;
+  readonly objects = new ObjectIndex();
+  readonly #rules: NetworkRules;
+  readonly #starts = new Map<string, number>();
 
-  constructor(options: SimOptions, onBroken: (broken: Broken) => void) {
-    this.options = options;
-    this.seed = options.seed;
-    this.random = seededRandom(options.seed);
-    this.swarm = { ...drawSwarm(this.random.fork('swarm')), ...options.swarm };
-    const { swarm, random } = this;
-    this.timeline = new Timeline(swarm.drawnTies ? random.fork('ties') : undefined);
-    this.history = new History(this.timeline);
-    this.faults = new SimFaults(swarm, random.fork('faults'));
-    const now = this.worldClock();
-    this.network = memoryNetwork({
-      clock: now.clock,
-      random: random.fork('network'),
-      faults: this.faults,
-      trace: now.trace,
-    });
-    this.invariants = new Invariants({
-      bucket: bucketsOf(CLUSTER).objects,
-      history: this.history,
-      isOrderly: isOrderly(swarm),
-      isCalm: isOrderly(swarm) && !swarm.blows.rollHost,
-      clocksDifferMs:
-        swarm.skewMs + (swarm.blows.jumpClock ? JUMPS_MS : 0) + (swarm.blows.wrongClock ? WRONG_MS : 0),
-      onBroken,
-    });
-    this.nemesis = new Nemesis(this, random.fork('nemesis'));
-    this.populate();
-  }
-
-  newProcess(name: string, more: Partial<ProcessOptions> = {}): SimProcess {
-    const { network, timeline, history, invariants, swarm } = this;
-    this.processes += 1;
-    const random = this.random.fork(`process ${this.processes} ${name}`);
-    const wrapBucket = name.startsWith('h') ? this.options.wrapBucket : undefined;
-    const onAcknowledged = invariants.acknowledged.bind(invariants);
-    const given = { name, network, timeline, history, random, onAcknowledged, wrapBucket, ...more };
-    const process = new SimProcess(given);
-    process.clock.skewMs = (this.random.fork(`skew ${name}`).next() - 0.5) * swarm.skewMs;
-    return process;
-  }
-
-  /** Opens the bucket of objects before anybody does, to see every write, and starts everybody. */
-  async start(): Promise<void> {
-    const { objects } = bucketsOf(CLUSTER);
-    await this.network.store('lab').bucket(objects);
-    const { invariants } = this;
-    this.network.buckets.get(objects)!.observe('>', {
-      onEntry: (entry) => invariants.committed(entry),
-      onGone: () => invariants.check(false, 'the objects are never lost', 'a bucket', 'gone'),
-    });
-    for (const host of this.hosts) host.start();
-    for (const agent of this.agents) agent.start();
-    for (const client of this.clients) void client.run();
-    this.nemesis.start();
-  }
-
-  private populate(): void {
-    const { swarm, invariants } = this;
-    const definitions = labKinds((scope, check) =>
-      invariants.witnessed(keyOf(scope.self), scope.fence, check),
-    );
-    const newProcess = (name: string) => this.newProcess(name);
-    for (let n = 0; n < swarm.hosts; n += 1) {
-      const { shards } = swarm;
-      this.hosts.push(new SimHost({ name: `h${n}`, cluster: CLUSTER, shards, definitions, newProcess }));
-    }
-    const sizes = this.random.fork('machines');
-    for (let n = 0; n < swarm.nodes; n += 1) {
-      const options = {
-        name: `n${n}`,
-        address: `192.0.2.${n + 1}`,
-        cluster: CLUSTER,
-        shards: swarm.shards,
-        promiseMs: swarm.promiseMs,
-        saysReady: swarm.saysReady,
-        cpuMillis: 1_500 + 500 * sizes.below(6),
-        timeline: this.timeline,
-        random: this.random.fork(`node ${n}`),
-        witness: invariants,
-        newProcess: this.newProcess.bind(this),
-      };
-      const node = swarm.realAgents ? new RealNode(options) : new ModelNode(options);
-      this.agents.push(node);
-      if (n > 0 || !swarm.twins || !swarm.realAgents) continue;
-      const random = this.random.fork('twin');
-      this.agents.push(new RealNode({ ...options, machine: 'n0-twin', address: '192.0.2.101', random }));
-    }
-    invariants.nodes.push(...this.agents);
-    for (let index = 0; index < swarm.clients; index += 1) {
-      const process = this.newProcess(`client-${index}`);
-      const random = this.random.fork(`client ${index}`);
-      this.clientProcesses.push(process);
-      this.clients.push(new SimClient({ process, cluster: CLUSTER, index, swarm, random, invariants }));
-    }
-  }
-
-  /** The server's own clock, and its log. */
-  private worldClock() {
-    const { timeline, history } = this;
-    const clock = new ProcessClock(timeline);
+  constructor({ seed, shards, drawnTies, keepsEvents = false }: SimClusterOptions) {
+    this.shards = shards;
+    this.random = seededRandom(seed);
+    this.timeline = new Timeline(drawnTies ? this.random.fork('ties') : undefined);
+    this.clock = new ProcessClock(this.timeline);
+    this.trace = new SimTrace(this.timeline, keepsEvents);
+    this.#rules = new NetworkRules(this.trace);
+    // The network logs only errors that a message handler threw.
     const trace: Trace = {
-      log: (level, message, fields) => {
-        history.say(`network ${level}: ${message} ${String(fields?.error)}`);
-        timeline.fail(fields?.error as Error);
-      },
+      log: (_level, _text, fields) => this.timeline.fail(fields?.error as Error),
       with: () => trace,
     };
-    return { clock, trace };
+    this.network = memoryNetwork({
+      clock: this.clock,
+      random: this.random.fork('network'),
+      faults: this.#rules,
+      trace,
+    });
+  }
+
+  /** Creates the bucket of objects. Call it before a host starts, so that no commit is missed. */
+  async openStore(): Promise<void> {
+    const { objects } = bucketsOf(CLUSTER);
+    await this.network.store('(lab)').bucket(objects);
+    this.network.buckets.get(objects)!.observe('>', {
+      onEntry: (entry) =>
+        this.committed(entry, entry.operation === 'put' ? decodeRecord(entry.value, entry.key) : undefined),
+      onGone: () => this.timeline.fail(new Error('the bucket of objects was deleted')),
+    });
+  }
+
+  newProcess(name: string, options: Partial<ProcessOptions> = {}): SimProcess {
+    const { network, timeline } = this;
+    this.#starts.set(name, (this.#starts.get(name) ?? 0) + 1);
+    const random = this.random.fork(`process ${name} ${this.#starts.get(name)}`);
+    return new SimProcess({ name, network, timeline, random, ...options });
+  }
+
+  newClient(name: string): Client {
+    return clientOf({ ...this.newProcess(name).world, cluster: CLUSTER });
+  }
+
+  /** Returns the function that removes the rule. */
+  addRule(rule: NetworkFaults): () => void {
+    const remove = this.#rules.add(rule);
+    this.network.refresh();
+    return () => {
+      remove();
+      this.network.refresh();
+    };
+  }
+
+  /** Called at the moment an entry is stored. `record` is undefined for a deletion. */
+  protected committed(entry: Entry, record: ActorRecord | undefined): void {
+    const { key } = entry;
+    const object = (record ?? this.objects.at(key))?.object;
+    this.trace.commit(entry, record, object ? labelOf(object) : key);
+    if (!record) this.objects.delete(key);
+    else
+      this.objects.set({
+        key,
+        object: record.object,
+        state: record.actor.value,
+        quarantine: record.actor.quarantine?.message,
+      });
   }
 }

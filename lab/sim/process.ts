@@ -7,7 +7,6 @@ import type {
   BucketOptions,
   Bus,
   BusStatus,
-  Headers,
   Message,
   Random,
   Store,
@@ -18,7 +17,6 @@ import type {
   World,
 } from '../../messaging/ports.ts';
 import { ProcessClock } from './clock.ts';
-import type { History } from './history.ts';
 import type { Timeline } from './timeline.ts';
 
 /** A commit that was acknowledged to its writer. */
@@ -33,12 +31,13 @@ export interface ProcessOptions {
   readonly name: string;
   readonly network: MemoryNetwork;
   readonly timeline: Timeline;
-  readonly history: History;
+  /** Receives the log of the process. */
+  readonly log?: (line: string) => void;
   readonly random: Random;
   /** Told of each write that its writer knows to be done. */
   readonly onAcknowledged?: (write: Acknowledged) => void;
-  /** Told of each answer that the process gives: to what, with which headers, and when the request had come. */
-  readonly onAnswer?: (subject: string, request: Uint8Array, headers: Headers, arrival: number) => void;
+  /** Intercepts each message when the process receives it. */
+  readonly wrapMessage?: (message: Message) => Message;
   /** Puts something in front of the store: how a fault is planted. */
   readonly wrapBucket?: (bucket: Bucket) => Bucket;
 }
@@ -89,9 +88,7 @@ export class SimProcess {
     return {
       log: (level, message, fields) => {
         if (level === 'debug') return;
-        this.options.history.say(
-          `${this.name} ${level}: ${message} ${JSON.stringify({ ...given, ...fields })}`,
-        );
+        this.options.log?.(`${this.name} ${level}: ${message} ${JSON.stringify({ ...given, ...fields })}`);
       },
       with: (more) => this.trace({ ...given, ...more }),
     };
@@ -136,22 +133,7 @@ export class SimProcess {
   }
 
   private receive(message: Message, onMessage: (message: Message) => void): void {
-    this.clock.whenAwake(() => {
-      this.options.history.delivered(this.name, message.subject, message.data);
-      onMessage(this.overheard(message));
-    });
-  }
-
-  private overheard(message: Message): Message {
-    const { onAnswer } = this.options;
-    if (!onAnswer) return message;
-    const { subject, data, headers, reply } = message;
-    const arrival = this.options.history.messages;
-    const respond: Message['respond'] = (answer, more) => {
-      onAnswer(subject, data, more ?? {}, arrival);
-      message.respond(answer, more);
-    };
-    return { subject, data, headers, reply, respond };
+    this.clock.whenAwake(() => onMessage(this.options.wrapMessage?.(message) ?? message));
   }
 
   private wrapBus(bus: Bus): Bus {
@@ -178,11 +160,7 @@ export class SimProcess {
         return bus.status;
       },
       publish: (...args) => bus.publish(...args),
-      request: async (...args) => {
-        const message = await this.awake(bus.request(...args));
-        this.options.history.delivered(this.name, args[0], message.data);
-        return message;
-      },
+      request: (...args) => this.awake(bus.request(...args)),
       stream: (...args) => this.iterate(bus.stream(...args)),
       channel: (subject, data, headers, onMessage, onFailure) =>
         bus.channel(

@@ -1,98 +1,113 @@
-// The one scheduler of a simulation: it owns every timer of every process and decides what runs next. Time stands still
-// while anything can still run, and then jumps to the next timer. Promises run to quiescence before time moves, so one
-// seed is one run. Timers due at the same instant run in order of creation or, when asked for, in a drawn order.
+// The scheduler of a simulation. It owns the timers of all processes. Time stands still until no promise can continue,
+// and then jumps to the next timer, so one seed is one run.
 import { Heap } from '../../messaging/heap.ts';
 import type { Random, Timer } from '../../messaging/ports.ts';
 import { settled } from '../../messaging/system/index.ts';
 
-interface Pending {
+/** More timers than this at one instant are an endless loop. */
+const MAX_PER_INSTANT = 100_000;
+/** The real event loop gets a turn after this many instants, for signals and the timeouts of test runners. */
+const INSTANTS_PER_TURN = 4_096;
+const RESOLVED = Promise.resolve();
+
+class Pending implements Timer {
   readonly at: number;
-  readonly tie: number;
-  readonly order: number;
+  readonly rank: number;
   run: (() => void) | undefined;
-}
 
-/** More than so many timers at one instant are a loop without a pause. */
-const MOST_PER_INSTANT = 100_000;
-
-export class Timeline {
-  /** Virtual milliseconds since the beginning; may have a fraction. */
-  elapsedMs = 0;
-  /** Timers that have run. */
-  steps = 0;
-  private readonly heap = new Heap<Pending>(before);
-  private readonly ties: Random | undefined;
-  private orders = 0;
-  /** Timers that have run at this very instant. */
-  private instant = 0;
-  private live = 0;
-  private failure: Error | undefined;
-
-  /** With `ties`, what is due at the same instant runs in an order drawn from it. */
-  constructor(ties?: Random) {
-    this.ties = ties;
+  constructor(at: number, rank: number, run: () => void) {
+    this.at = at;
+    this.rank = rank;
+    this.run = run;
   }
 
-  /** Timers that are armed. */
-  get armed(): number {
-    return this.live;
+  cancel(): void {
+    this.run = undefined;
+  }
+}
+
+export class Timeline {
+  /** Virtual milliseconds since the start, with a fraction. */
+  elapsedMs = 0;
+  /** The number of timers that have run. */
+  steps = 0;
+  readonly #heap = new Heap<Pending>((a, b) => a.at < b.at || (a.at === b.at && a.rank < b.rank));
+  readonly #ties: Random | undefined;
+  #created = 0;
+  #instants = 0;
+  #stepsBeforeInstant = 0;
+  #failure: Error | undefined;
+
+  /** Timers that are due at the same instant run in an order drawn from `ties`, or else in order of creation. */
+  constructor(ties?: Random) {
+    this.#ties = ties;
   }
 
   after(ms: number, run: () => void): Timer {
-    const at = this.elapsedMs + Math.max(0, ms);
-    const timer: Pending = { at, tie: this.ties?.next() ?? 0, order: this.orders++, run };
-    this.heap.push(timer);
-    this.live += 1;
-    return {
-      cancel: () => {
-        if (timer.run) this.live -= 1;
-        timer.run = undefined;
-      },
-    };
+    const timer = new Pending(this.elapsedMs + Math.max(0, ms), this.#ties?.next() ?? this.#created++, run);
+    this.#heap.push(timer);
+    return timer;
   }
 
-  /** Ends the run with this error at the next step; the first one counts. */
+  /** Makes `advance` and `until` reject at the next instant. The first error counts. */
   fail(error: Error): void {
-    this.failure ??= error;
+    this.#failure ??= error;
   }
 
-  /** Lets virtual time pass. Rejects with what was given to {@link fail}. */
   async advance(ms: number): Promise<void> {
-    const until = this.elapsedMs + ms;
-    await this.quiesce();
-    for (let next = this.peek(); next && next.at <= until; next = this.peek()) {
-      this.instant = next.at > this.elapsedMs ? 0 : this.instant + 1;
-      if (this.instant > MOST_PER_INSTANT)
-        throw new Error(`${MOST_PER_INSTANT} timers ran and time stands still`);
-      this.elapsedMs = Math.max(this.elapsedMs, next.at);
-      this.runNext();
-      const following = this.peek();
-      if (!following || following.at > this.elapsedMs) await this.quiesce();
+    const endMs = this.elapsedMs + ms;
+    await this.#runWhile((nextMs) => nextMs <= endMs);
+    this.elapsedMs = endMs;
+  }
+
+  /** Advances until the promise has settled. */
+  async until<T>(promise: Promise<T>): Promise<T> {
+    let isPending = true;
+    const done = (): void => {
+      isPending = false;
+    };
+    promise.then(done, done);
+    await this.#runWhile(() => isPending);
+    if (isPending) throw new Error('the simulation is waiting, but no timer is left');
+    return promise;
+  }
+
+  #runWhile(continues: (nextMs: number) => boolean): Promise<void> {
+    return new Promise((resolve, reject) => {
+      // A tick that a microtask requests runs when no microtask is left, and is much cheaper than setImmediate.
+      const afterMicrotasks = (): void => process.nextTick(turn);
+      const turn = (): void => {
+        try {
+          if (this.#failure) throw this.#failure;
+          const next = this.#peek();
+          if (next && continues(next.at)) {
+            this.#runInstant(next.at);
+            this.#instants += 1;
+            void (this.#instants % INSTANTS_PER_TURN === 1 ? settled() : RESOLVED).then(afterMicrotasks);
+          } else resolve();
+        } catch (error) {
+          reject(error);
+        }
+      };
+      void RESOLVED.then(afterMicrotasks);
+    });
+  }
+
+  #runInstant(atMs: number): void {
+    if (atMs > this.elapsedMs) this.#stepsBeforeInstant = this.steps;
+    this.elapsedMs = atMs;
+    for (let timer = this.#peek(); timer && timer.at <= atMs; timer = this.#peek()) {
+      this.#heap.pop();
+      this.steps += 1;
+      if (this.steps - this.#stepsBeforeInstant > MAX_PER_INSTANT)
+        throw new Error(`${MAX_PER_INSTANT} timers ran and time stands still`);
+      timer.run!();
     }
-    this.elapsedMs = until;
   }
 
-  private runNext(): void {
-    const timer = this.heap.pop()!;
-    const run = timer.run!;
-    timer.run = undefined;
-    this.live -= 1;
-    this.steps += 1;
-    run();
+  #peek(): Pending | undefined {
+    const heap = this.#heap;
+    while (heap.first && !heap.first.run) heap.pop();
+    return heap.first;
   }
-
-  private async quiesce(): Promise<void> {
-    await settled();
-    if (this.failure) throw this.failure;
-  }
-
-  private peek(): Pending | undefined {
-    while (this.heap.first && !this.heap.first.run) this.heap.pop();
-    return this.heap.first;
-  }
-}
-
-function before(a: Pending, b: Pending): boolean {
-  if (a.at !== b.at) return a.at < b.at;
-  return a.tie < b.tie || (a.tie === b.tie && a.order < b.order);
 }

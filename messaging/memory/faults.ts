@@ -1,8 +1,13 @@
 // Where a simulation reaches into the memory network: one question before each delivery, write, read and watched
 // entry. No answer, or no hook, means that all goes well.
+import type { Message } from '../ports.ts';
 
-/** What becomes of one delivery. With `copies` the first comes at once and each further one `delayMs` later. */
-export type MessageFate = 'deliver' | 'drop' | { delayMs: number } | { copies: number; delayMs: number };
+/** What becomes of one delivery. `copies` arrive `delayMs` apart, the first after `firstDelayMs` (default: at once). */
+export type MessageFate =
+  | 'deliver'
+  | 'drop'
+  | { delayMs: number }
+  | { copies: number; delayMs: number; firstDelayMs?: number };
 
 /**
  * What becomes of one write. `loseRequest`: never stored; `loseReply`: stored, but the writer is never told. Both
@@ -23,7 +28,7 @@ export type WatchFate = 'ok' | 'break' | { delayMs: number };
 
 export interface NetworkFaults {
   /** `from` and `to` are names of clients; replies come here too, with a subject that begins with `_INBOX.`. */
-  onMessage?(from: string, to: string, subject: string): MessageFate;
+  onMessage?(from: string, to: string, subject: string, message?: Message): MessageFate;
   onWrite?(client: string, bucket: string, key: string): WriteFate;
   onRead?(client: string, bucket: string, key: string): ReadFate;
   onWatch?(client: string, bucket: string, key: string): WatchFate;

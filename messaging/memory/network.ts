@@ -202,16 +202,18 @@ export class MemoryNetwork {
   #dispatch(from: Client, to: Interest, message: MemoryMessage): void {
     const hook = this.faults.onMessage;
     const fate: MessageFate = hook
-      ? (hook.call(this.faults, from.name, to.client.name, message.subject) ?? 'deliver')
+      ? (hook.call(this.faults, from.name, to.client.name, message.subject, message) ?? 'deliver')
       : 'deliver';
     if (fate === 'drop') return;
     to.onTheWay += typeof fate === 'object' && 'copies' in fate ? fate.copies : 1;
     if (fate === 'deliver') {
       this.#enqueue(to, message);
     } else if ('copies' in fate) {
-      this.#enqueue(to, message);
+      const { firstDelayMs = 0 } = fate;
+      if (firstDelayMs > 0) this.clock.after(firstDelayMs, () => this.#enqueue(to, message));
+      else this.#enqueue(to, message);
       for (let copy = 1; copy < fate.copies; copy += 1) {
-        this.clock.after(fate.delayMs * copy, () => this.#enqueue(to, message.copy()));
+        this.clock.after(firstDelayMs + fate.delayMs * copy, () => this.#enqueue(to, message.copy()));
       }
     } else {
       this.clock.after(fate.delayMs, () => this.#enqueue(to, message));
@@ -227,7 +229,8 @@ export class MemoryNetwork {
   #schedule(): void {
     this.#scheduled = true;
     if (this.#inTurn < this.#deliveriesPerTurn) {
-      queueMicrotask(() => this.#deliver());
+      // Cheaper than queueMicrotask, which creates an async resource.
+      void Promise.resolve().then(() => this.#deliver());
       return;
     }
     this.#inTurn = 0;

@@ -1,9 +1,9 @@
 // A host and a node lag while objects are deleted and their tombstones are compacted. Neither may keep or restore one.
 import { CompactedLog } from '../../actors/kernel/store/compacted-log.ts';
-import { replaced } from '../../lab/sim/planting.ts';
 import { startSimulatedNode } from '../../library/simulated-node.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { KernelWorld, podNamed } from '../support/kernel-world.ts';
+import { replaced } from './support/planting.ts';
 
 const SEEDS = [0, 1, 2, 3, 4, 5, 6, 7];
 const OPTIONS = { historyRetention: { maxAgeMs: 30_000 }, limits: { tombstoneGraceMs: 5_000 } };

@@ -1,7 +1,7 @@
 // Hosts that come and go in good order, under seeds: nothing is lost, and nothing that one of them has done is done
 // again by the next.
-import { ROLLING } from '../../lab/sim/planted.ts';
-import { runSeed } from '../../lab/sim/run.ts';
+import { ROLLING } from './support/planted.ts';
+import { runSeed } from './support/run.ts';
 
 const SEEDS = 8;
 

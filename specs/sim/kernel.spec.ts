@@ -1,7 +1,7 @@
 // Whole clusters under drawn faults: every seed must keep every invariant, settle after healing and leave nothing behind;
 // and a seed is one run: run again, it has the same digest of every message and commit.
 // `SEED=7 npx jest specs/sim/kernel` replays one and prints the end of its log; `SEEDS=1000` runs more, from `FROM`.
-import { type Outcome, runSeed } from '../../lab/sim/run.ts';
+import { type Outcome, runSeed } from './support/run.ts';
 
 const only = process.env.SEED;
 const FROM = Number(process.env.FROM ?? 0);

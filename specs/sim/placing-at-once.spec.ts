@@ -3,13 +3,13 @@
 // guard taken away, some seed shows it.
 
 import { PlacedPods } from '../../actors/pod/placement/placed-pods.ts';
-import { AgentModel } from '../../lab/sim/agent-model.ts';
-import { CLUSTER, SimCluster } from '../../lab/sim/cluster.ts';
-import { CALM, type Swarm } from '../../lab/sim/swarm.ts';
 import { clientOf } from '../../messaging/client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { finished } from '../support/finished.ts';
+import { AgentModel } from './support/agent-model.ts';
+import { CLUSTER, SwarmCluster } from './support/cluster.ts';
+import { CALM, type Swarm } from './support/swarm.ts';
 
 const SEEDS = Number(process.env.SEEDS ?? 6);
 const ZONE = 'topology.kubernetes.io/zone';
@@ -61,7 +61,7 @@ interface Outcome {
 /** Creates the pods all at once and lets the cluster come to rest. */
 async function placeAtOnce(seed: number, pods: readonly KubeObject[]): Promise<Outcome> {
   const broken: string[] = [];
-  const cluster = new SimCluster({ seed, swarm: SWARM }, ({ invariant, actual }) =>
+  const cluster = new SwarmCluster({ seed, swarm: SWARM }, ({ invariant, actual }) =>
     broken.push(`${invariant}: ${actual}`),
   );
   const { timeline, invariants } = cluster;

@@ -1,7 +1,7 @@
 // Each planted fault is found within its number of seeds, by an invariant that is about it; without the plant the very
 // seed that found it passes.
-import { PLANTED } from '../../lab/sim/planted.ts';
-import { runSeed } from '../../lab/sim/run.ts';
+import { PLANTED } from './support/planted.ts';
+import { runSeed } from './support/run.ts';
 
 test.each(PLANTED)(
   '$name: found within $withinSeeds seeds',

@@ -3,8 +3,8 @@
 // that is ten minutes off, claims of shards that the servers lose, a server whose disk is full. Every invariant holds,
 // every acknowledged change is there, and everything settles after healing.
 // `SEED=7 npx jest specs/sim/stories` runs one seed.
-import { runSeed } from '../../lab/sim/run.ts';
-import { type Blows, CALM, type Swarm } from '../../lab/sim/swarm.ts';
+import { runSeed } from './support/run.ts';
+import { type Blows, CALM, type Swarm } from './support/swarm.ts';
 
 const only = process.env.SEED;
 const SEEDS = 2;

@@ -1,8 +1,8 @@
 // Claims, volumes and the pods that use them under drawn faults: a volume is one claim's, and one pod's where it is to be;
 // for a claim one is made; what is to be kept stays; and everything settles. `SEED=7 npx jest specs/sim/volumes` runs one.
 
-import { STORING } from '../../lab/sim/planted-storage.ts';
-import { runSeed } from '../../lab/sim/run.ts';
+import { STORING } from './support/planted-storage.ts';
+import { runSeed } from './support/run.ts';
 
 const only = process.env.SEED;
 const FROM = Number(process.env.FROM ?? 0);

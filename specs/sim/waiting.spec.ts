@@ -3,13 +3,13 @@
 // promise taken away, some seed shows it.
 import { WaitingPods } from '../../actors/pod/waiting/waiting-pods.ts';
 import { Waker } from '../../actors/pod/waiting/waker.ts';
-import { CLUSTER, SimCluster } from '../../lab/sim/cluster.ts';
-import { CALM, type Swarm } from '../../lab/sim/swarm.ts';
 import { clientOf } from '../../messaging/client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { finished } from '../support/finished.ts';
+import { CLUSTER, SwarmCluster } from './support/cluster.ts';
+import { CALM, type Swarm } from './support/swarm.ts';
 
 const SEEDS = Number(process.env.SEEDS ?? 4);
 const RANKS = [-10, 0, 10, 20];
@@ -57,7 +57,7 @@ interface Outcome {
 /** Fills the one node, has others wait for long, then lets one after another leave. */
 async function queueUp(seed: number, swarm: Partial<Swarm> = {}, withinMs = SOON_MS): Promise<Outcome> {
   const broken: string[] = [];
-  const cluster = new SimCluster({ seed, swarm: { ...SWARM, ...swarm } }, ({ invariant, actual }) =>
+  const cluster = new SwarmCluster({ seed, swarm: { ...SWARM, ...swarm } }, ({ invariant, actual }) =>
     broken.push(`${invariant}: ${actual}`),
   );
   const { timeline, invariants } = cluster;

@@ -2,14 +2,14 @@
 // pods are deleted, and the Job is made wider and narrower, held up and let go on. At no commit are there more pods than
 // it may have, or more successes than there were; in the end each has counted once.
 import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
-import { CLUSTER, SimCluster } from '../../lab/sim/cluster.ts';
-import { IMAGE } from '../../lab/sim/shapes.ts';
-import type { Swarm } from '../../lab/sim/swarm.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { Entry, Random } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import type { Job } from '../../schemas/workload/job.ts';
+import { CLUSTER, SwarmCluster } from '../sim/support/cluster.ts';
+import { IMAGE } from '../sim/support/shapes.ts';
+import type { Swarm } from '../sim/support/swarm.ts';
 import { finished } from './finished.ts';
 import { SWARM as ROLLOUTS } from './rollout-storm.ts';
 import { job, template } from './workloads.ts';
@@ -28,7 +28,7 @@ const ROUNDS = 8;
 const SETTLE_SECONDS = 3_600;
 
 export class JobStorm {
-  private readonly cluster: SimCluster;
+  private readonly cluster: SwarmCluster;
   private readonly random: Random;
   /** Then failures do not count, and a pod is made up for only when it has ended. */
   private readonly isIndexed: boolean;
@@ -43,7 +43,7 @@ export class JobStorm {
   constructor(seed: number) {
     this.random = seededRandom(`jobs ${seed}`);
     this.isIndexed = seed % 2 === 1;
-    this.cluster = new SimCluster({ seed, swarm: SWARM }, ({ invariant, actual }) => {
+    this.cluster = new SwarmCluster({ seed, swarm: SWARM }, ({ invariant, actual }) => {
       this.broken ??= `${invariant}: ${actual}`;
     });
   }
@@ -72,10 +72,7 @@ export class JobStorm {
       await this.meddle();
     }
     await finished(timeline, [this.users.patch('jobs', 'sum', { spec: { suspend: false, parallelism: 3 } })]);
-    cluster.faults.heal();
     cluster.nemesis.heal();
-    for (const one of [...cluster.hosts, ...cluster.agents]) one.start();
-    cluster.network.refresh();
     for (let second = 0; second < SETTLE_SECONDS && !this.broken && this.unsettled(); second += 5) {
       await timeline.advance(5_000);
     }

@@ -1,12 +1,13 @@
 // One seed of a Deployment whose template, size and bounds change while hosts die, stand still and come back, and while
 // messages and writes are lost, late or double: what must hold of its pods at every commit, and that all settles.
-import { CLUSTER, SimCluster } from '../../lab/sim/cluster.ts';
-import { CALM, type Swarm } from '../../lab/sim/swarm.ts';
+
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { Random } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import type { Deployment } from '../../schemas/workload/deployment.ts';
+import { CLUSTER, SwarmCluster } from '../sim/support/cluster.ts';
+import { CALM, type Swarm } from '../sim/support/swarm.ts';
 import { finished } from './finished.ts';
 import { RolloutChecks } from './rollout-checks.ts';
 import { deployment, template } from './workloads.ts';
@@ -41,7 +42,7 @@ const SETTLE_SECONDS = 240;
 export class RolloutStorm {
   readonly checks = new RolloutChecks();
   readonly broken: string[] = [];
-  private readonly cluster: SimCluster;
+  private readonly cluster: SwarmCluster;
   private readonly random: Random;
   private users!: Client;
   private replicas = 4;
@@ -49,7 +50,7 @@ export class RolloutStorm {
 
   constructor(seed: number) {
     this.random = seededRandom(`rollouts ${seed}`);
-    this.cluster = new SimCluster({ seed, swarm: SWARM }, ({ invariant, actual }) =>
+    this.cluster = new SwarmCluster({ seed, swarm: SWARM }, ({ invariant, actual }) =>
       this.broken.push(`${invariant}: ${actual}`),
     );
   }
@@ -73,10 +74,7 @@ export class RolloutStorm {
       await this.change();
       await timeline.advance(1_000 + this.random.below(25_000));
     }
-    cluster.faults.heal();
     cluster.nemesis.heal();
-    for (const host of cluster.hosts) host.start();
-    cluster.network.refresh();
     const why = this.found() ?? (await this.settle());
     for (const one of [...cluster.hosts, ...cluster.agents]) one.crash();
     return this.found() ?? why;

@@ -1,13 +1,13 @@
 // One seed of a DaemonSet or StatefulSet that users change while hosts die, stand still and come back, and messages and
 // writes are lost, late or double. What must hold at every commit, and when all has settled, says each kind for itself.
 import { decodeRecord } from '../../actors/kernel/store/record.ts';
-import { CLUSTER, SimCluster } from '../../lab/sim/cluster.ts';
-import type { Swarm } from '../../lab/sim/swarm.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { Random } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { CLUSTER, SwarmCluster } from '../sim/support/cluster.ts';
+import type { Swarm } from '../sim/support/swarm.ts';
 import { conditionOf } from './beating-world.ts';
 import { finished } from './finished.ts';
 import { SWARM } from './rollout-storm.ts';
@@ -16,7 +16,7 @@ const ROUNDS = 6;
 const SETTLE_SECONDS = 240;
 
 export abstract class SetStorm {
-  protected readonly cluster: SimCluster;
+  protected readonly cluster: SwarmCluster;
   protected readonly random: Random;
   /** By key; those on their way out are there until nothing of them is left. */
   protected readonly pods = new Map<string, KubeObject>();
@@ -26,7 +26,7 @@ export abstract class SetStorm {
 
   constructor(seed: number, swarm: Partial<Swarm> = {}) {
     this.random = seededRandom(`sets ${seed}`);
-    this.cluster = new SimCluster({ seed, swarm: { ...SWARM, ...swarm } }, ({ invariant, actual }) =>
+    this.cluster = new SwarmCluster({ seed, swarm: { ...SWARM, ...swarm } }, ({ invariant, actual }) =>
       this.fail(`${invariant}: ${actual}`),
     );
   }
@@ -71,10 +71,7 @@ export abstract class SetStorm {
       await this.change();
       await this.pass(1 + random.below(25));
     }
-    cluster.faults.heal();
     cluster.nemesis.heal();
-    for (const one of [...cluster.hosts, ...cluster.agents]) one.start();
-    cluster.network.refresh();
     const why = await this.settle();
     for (const one of [...cluster.hosts, ...cluster.agents]) one.crash();
     return this.broken ?? why;

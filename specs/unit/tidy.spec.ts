@@ -131,8 +131,7 @@ test('a folder imports only what stands before it', () => {
 test('only step.ts and the machines import xstate, only messaging/nats the NATS clients', () => {
   const wrong = product.flatMap(({ path, text }) => {
     const xstate = /^import (?!type).*from 'xstate'/m.test(text);
-    const machine =
-      /machine\.ts$|^examples|actors\/kernel\/\w+\/(step|passive)\.ts$|lab\/sim\/kinds\.ts$/.test(path);
+    const machine = /machine\.ts$|^examples|actors\/kernel\/\w+\/(step|passive)\.ts$/.test(path);
     const nats = /from '@nats-io\//.test(text) && !path.startsWith('messaging/nats/');
     const grpc = /from '@grpc\//.test(text) && !within(path, GRPC);
     return (xstate && !machine) || nats || grpc ? [path] : [];

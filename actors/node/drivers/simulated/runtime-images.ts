@@ -111,8 +111,13 @@ export class SimulatedImages {
   readonly #known = new Map<string, SimulatedImage>();
   /** By reference and by id. */
   readonly #pulled = new Map<string, Image>();
+  readonly #describe: (reference: string) => SimulatedImage;
 
-  constructor(images: Readonly<Record<string, SimulatedImage>>) {
+  constructor(
+    images: Readonly<Record<string, SimulatedImage>>,
+    describe = (reference: string): SimulatedImage => ({ exists: !reference.includes('nosuch') }),
+  ) {
+    this.#describe = describe;
     for (const [name, image] of Object.entries(images)) this.set(name, image);
   }
 
@@ -124,7 +129,7 @@ export class SimulatedImages {
   }
 
   described(reference: string): SimulatedImage {
-    return this.#known.get(reference) ?? { exists: !reference.includes('nosuch') };
+    return this.#known.get(reference) ?? this.#describe(reference);
   }
 
   /** Makes the image present; returns it. */

@@ -2,7 +2,7 @@
 // script says; calls take as long and fail as the test wants; the runtime can be killed and comes back with its
 // containers, which went on meanwhile. The same conformance spec holds for it and for containerd.
 
-import type { Clock, Random } from '../../../../messaging/ports.ts';
+import type { Clock } from '../../../../messaging/ports.ts';
 import type { TroupeError } from '../../../../schemas/errors.ts';
 import { preciseTimestamp } from '../../../../schemas/time.ts';
 import type { Prober } from '../probes/port.ts';
@@ -27,31 +27,13 @@ import type { SimulatedContainer } from './runtime-container.ts';
 import { simulatedError } from './runtime-errors.ts';
 import { SimulatedEvents } from './runtime-events.ts';
 import { imageReference, SANDBOX_IMAGE, type SimulatedImage, SimulatedImages } from './runtime-images.ts';
+import type { RuntimeCall, SimulatedFault, SimulatedRuntimeOptions } from './runtime-options.ts';
 import { fetching, refuse } from './runtime-pulls.ts';
 import { SimulatedState, statusOf } from './runtime-state.ts';
 import { statsOf } from './runtime-stats.ts';
 import { attachTo, connectTo, execIn } from './runtime-streams.ts';
 
-/** A fault that a hook can inject. `lostAnswer`: the call takes effect, but the caller gets `unavailable`. */
-export type SimulatedFault = TroupeError | { readonly delayMs?: number; readonly lostAnswer?: boolean };
-
-export type RuntimeCall = Exclude<keyof Runtime, 'events' | 'close'>;
-
-export interface SimulatedRuntimeOptions {
-  readonly clock: Clock;
-  readonly random: Random;
-  /** Such as `10.244.1.0/24`. */
-  readonly podCIDR: string;
-  readonly images?: Readonly<Record<string, SimulatedImage>>;
-  /** How long calls take. Default 0. */
-  readonly latencyMs?: Partial<Record<RuntimeCall, number>>;
-  /** Asked at each call; `subject` is an id, an image, or `namespace/name`. */
-  readonly fault?: (call: RuntimeCall, subject: string) => SimulatedFault | undefined;
-  /** Takes what containers write, as lines of the CRI log format, for the file at `path`. */
-  readonly writeLog?: (path: string, line: string) => void;
-  /** Takes what containers write into files, by the paths that they see. */
-  readonly writeFile?: (mounts: readonly Mount[], path: string, text: string) => void;
-}
+export type { RuntimeCall, SimulatedFault, SimulatedRuntimeOptions };
 
 export class SimulatedRuntime implements Runtime {
   /** Reaches what runs here over the network. */
@@ -65,7 +47,7 @@ export class SimulatedRuntime implements Runtime {
 
   constructor(options: SimulatedRuntimeOptions) {
     const { clock, random, podCIDR } = options;
-    const images = new SimulatedImages(options.images ?? {});
+    const images = new SimulatedImages(options.images ?? {}, options.describeImage);
     this.#options = options;
     this.#clock = clock;
     this.#images = images;
@@ -106,6 +88,11 @@ export class SimulatedRuntime implements Runtime {
   /** Ends a running container from outside. */
   exitContainer(id: string, exitCode: number): void {
     this.#state.container(id, 'exitContainer').end(exitCode);
+  }
+
+  /** The running containers, without the latency and faults of a call. */
+  runningContainers(): SimulatedContainer[] {
+    return this.#state.containers({ state: 'running' });
   }
 
   /** What the container has mounted. */
@@ -335,6 +322,7 @@ export class SimulatedRuntime implements Runtime {
   }
 
   #tell(event: RuntimeEvent): void {
+    this.#options.onEvent?.(event);
     if (!this.#isAway) this.#events.tell(event);
   }
 

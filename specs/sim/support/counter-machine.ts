@@ -1,7 +1,7 @@
 // A Counter adds up what it is told and remembers each message it has counted, so that a lost or repeated update
 // shows in its record; and it hears Alarms, so that a deposed sender who is obeyed shows, too. Made for being watched.
 import { assign, setup } from 'xstate';
-import type { KubeObject } from '../../schemas/object.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 
 export interface CounterContext {
   readonly object: KubeObject;

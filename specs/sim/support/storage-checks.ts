@@ -1,13 +1,13 @@
 // What must hold of volumes: each is one claim's, those of one pod are in one pod, for a claim there is one volume, and
 // what is to be kept is never removed. Looks at what is stored and at what machines make, remove and run.
-import type { ActorRecord } from '../../actors/kernel/store/record.ts';
-import type { VolumeContext } from '../../actors/volume/persistent/machine.ts';
-import { claimKey, claimsOf } from '../../actors/volume/uses.ts';
-import type { KubeObject } from '../../schemas/object.ts';
-import type { VolumeClaim } from '../../schemas/volume/claim.ts';
-import type { VolumeSpec } from '../../schemas/volume/persistent-volume.ts';
+import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
+import type { VolumeContext } from '../../../actors/volume/persistent/machine.ts';
+import { claimKey, claimsOf } from '../../../actors/volume/uses.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
+import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import type { Committed } from './invariants.ts';
-import type { SimNode } from './nodes.ts';
+import type { CheckedNode } from './nodes.ts';
 
 type Check = (holds: boolean, invariant: string, expected: unknown, actual: unknown) => void;
 
@@ -18,7 +18,7 @@ const AT_REST = new Set(['pending', 'bound', 'lost', 'available', 'released']);
 
 export class StorageChecks {
   private readonly newest: ReadonlyMap<string, Committed>;
-  private readonly nodes: readonly SimNode[];
+  private readonly nodes: readonly CheckedNode[];
   private readonly check: Check;
   /** On which machine each volume was made. */
   private readonly made = new Map<string, string>();
@@ -27,7 +27,7 @@ export class StorageChecks {
   /** Volumes that are one pod's alone, by the uid of the pod that has them. */
   private readonly alone = new Map<string, readonly string[]>();
 
-  constructor(newest: ReadonlyMap<string, Committed>, nodes: readonly SimNode[], check: Check) {
+  constructor(newest: ReadonlyMap<string, Committed>, nodes: readonly CheckedNode[], check: Check) {
     this.newest = newest;
     this.nodes = nodes;
     this.check = check;

@@ -1,9 +1,9 @@
 // What must hold of node names: each is one machine's at a time, by the node's record; a machine that never had it
 // starts nothing; and no two nodes have one range of pod addresses.
-import type { ActorRecord } from '../../actors/kernel/store/record.ts';
-import type { Held } from '../../actors/node/holder.ts';
+import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
+import type { Held } from '../../../actors/node/holder.ts';
 import type { Committed } from './invariants.ts';
-import type { SimNode } from './nodes.ts';
+import type { CheckedNode } from './nodes.ts';
 
 type Check = (holds: boolean, invariant: string, expected: unknown, actual: unknown) => void;
 
@@ -30,7 +30,7 @@ export class NameChecks {
     }
   }
 
-  started(node: SimNode, uid: string): void {
+  started(node: CheckedNode, uid: string): void {
     const key = `nodes._.${node.name}`;
     const { holder } = this.heldOf(key);
     const may = holder === undefined || this.granted.has(`${key} ${node.machine}`);
@@ -39,7 +39,7 @@ export class NameChecks {
   }
 
   /** A node that nobody has claimed is whoever says so. */
-  isHolder({ name, machine }: SimNode): boolean {
+  isHolder({ name, machine }: CheckedNode): boolean {
     const { holder } = this.heldOf(`nodes._.${name}`);
     return holder === undefined || holder.machine === machine;
   }

@@ -1,8 +1,8 @@
 // What simulated clients want of Services beside those by which nodes are checked: a few names that race for fewer node
 // ports and addresses, come and go, and change their types and ports while they are there.
-import { poolConfig } from '../../actors/service/balancer/config.ts';
-import type { Random } from '../../messaging/ports.ts';
-import type { KubeObject } from '../../schemas/object.ts';
+import { poolConfig } from '../../../actors/service/balancer/config.ts';
+import type { Random } from '../../../messaging/ports.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import { NAMESPACE } from './kinds.ts';
 import { LAB } from './shapes.ts';
 import type { Asked } from './stores.ts';

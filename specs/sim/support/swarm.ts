@@ -1,7 +1,7 @@
 // What one seed is about: how large its cluster is and which faults are switched on, at which rates. Each seed draws a
 // subset, since faults that are always all on hide each other.
-import { PROMISE_MS } from '../../actors/node/protocol.ts';
-import type { Random } from '../../messaging/ports.ts';
+import { PROMISE_MS } from '../../../actors/node/protocol.ts';
+import type { Random } from '../../../messaging/ports.ts';
 import { SHAPES, type Shape } from './shapes.ts';
 
 /** Rates are per message, write, read or watched entry, in [0, 1); 0 is off. */
@@ -81,6 +81,8 @@ export interface Swarm {
   /** Mean time between two requests of one client. */
   readonly thinkMs: number;
   readonly safetyMs: number;
+  /** At the end, the cluster idles until settled actors must have left memory. That is slow, so few seeds do. */
+  readonly idles: boolean;
   /** Users and blows go on until so many pods have come and gone; absent: for `safetyMs`, however many there are. */
   readonly removals?: number;
 }
@@ -178,5 +180,6 @@ export function drawSwarm(random: Random): Swarm {
     blowEveryMs: 2_000 + random.next() * 13_000,
     thinkMs: 200 + random.next() * 1_800,
     safetyMs: 40_000 + random.next() * 60_000,
+    idles: on(0.1),
   };
 }

@@ -1,7 +1,7 @@
 // The makes of pods that simulated clients ask for. What their images do is said where their nodes are made; which of
 // them a seed has is drawn with its swarm.
-import type { Random } from '../../messaging/ports.ts';
-import type { KubeObject } from '../../schemas/object.ts';
+import type { Random } from '../../../messaging/ports.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import { NAMESPACE } from './kinds.ts';
 import { usedClaim } from './stores.ts';
 

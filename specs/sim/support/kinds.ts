@@ -4,12 +4,12 @@ import {
   type ActorDefinition,
   defineActor,
   type EffectScope,
-} from '../../actors/kernel/registry/definition.ts';
-import { TroupeError } from '../../schemas/errors.ts';
-import type { Kind } from '../../schemas/kind.ts';
-import { objectOf } from '../../schemas/object.ts';
-import { int32, text } from '../../schemas/scalars.ts';
-import { type AnyShape, struct } from '../../schemas/shape.ts';
+} from '../../../actors/kernel/registry/definition.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import { objectOf } from '../../../schemas/object.ts';
+import { int32, text } from '../../../schemas/scalars.ts';
+import { type AnyShape, struct } from '../../../schemas/shape.ts';
 import { alarmMachine, specOf } from './alarm-machine.ts';
 import { counterMachine } from './counter-machine.ts';
 

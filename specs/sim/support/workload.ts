@@ -1,18 +1,18 @@
 // The users of a simulated cluster: each client creates, patches, applies and deletes pods, and adds to counters, one
 // request at a time, and keeps account of what it was told. It asks again with the same id until it is answered or
 // gives up; what it gave up on may or may not have happened.
-import { KERNEL_LIMITS } from '../../actors/kernel/limits.ts';
-import { Router } from '../../actors/kernel/sharding/router.ts';
-import { answerOf, decode, encode, HEADER } from '../../messaging/envelope.ts';
-import { type ActorId, keyOf } from '../../messaging/identity.ts';
-import type { Random } from '../../messaging/ports.ts';
-import { subjectsOf } from '../../messaging/subjects.ts';
-import { hasCode, type TroupeError } from '../../schemas/errors.ts';
-import type { KubeObject } from '../../schemas/object.ts';
+import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
+import { Router } from '../../../actors/kernel/sharding/router.ts';
+import type { SimProcess } from '../../../lab/sim/process.ts';
+import { answerOf, decode, encode, HEADER } from '../../../messaging/envelope.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { Random } from '../../../messaging/ports.ts';
+import { subjectsOf } from '../../../messaging/subjects.ts';
+import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import { POOL, serviceRequest } from './exposures.ts';
 import type { Invariants } from './invariants.ts';
 import { alarmId, counterId, NAMESPACE } from './kinds.ts';
-import type { SimProcess } from './process.ts';
 import { podOf, SERVICES, SETTINGS, serviceOf } from './shapes.ts';
 import { type Asked, CLASSES, storeRequest } from './stores.ts';
 import type { Swarm } from './swarm.ts';

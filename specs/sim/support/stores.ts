@@ -1,8 +1,8 @@
 // What simulated clients store: classes, claims and volumes, and the pods that use them. Claims of classes have their
 // volumes made by nodes, and pods use them; the others race for volumes that clients make, and for those that come free
 // again.
-import type { Random } from '../../messaging/ports.ts';
-import type { KubeObject } from '../../schemas/object.ts';
+import type { Random } from '../../../messaging/ports.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import { NAMESPACE } from './kinds.ts';
 
 export const PROVISIONER = 'troupe.dev/local-path';

@@ -1,17 +1,17 @@
 // What must hold in every simulation, whatever was lost, late or killed. Some of it is checked at every
 // commit, some when an order is obeyed or a write is acknowledged, the rest when all has healed. A check
 // never throws into the code it watches: it ends the simulation.
-import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
-import type { ContainerStatus } from '../../actors/node/drivers/runtime/port.ts';
-import { NEVER } from '../../messaging/buckets.ts';
-import type { Entry } from '../../messaging/ports.ts';
+import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
+import type { ContainerStatus } from '../../../actors/node/drivers/runtime/port.ts';
+import type { Acknowledged } from '../../../lab/sim/process.ts';
+import { NEVER } from '../../../messaging/buckets.ts';
+import type { Entry } from '../../../messaging/ports.ts';
 import type { AlarmContext } from './alarm-machine.ts';
 import type { CounterContext } from './counter-machine.ts';
 import type { History } from './history.ts';
 import { NameChecks } from './name-checks.ts';
 import { NodeChecks } from './node-checks.ts';
-import type { NodeWitness, SimNode } from './nodes.ts';
-import type { Acknowledged } from './process.ts';
+import type { CheckedNode, NodeWitness } from './nodes.ts';
 import { checkOwn, leadingTo } from './service-checks.ts';
 import { StorageChecks } from './storage-checks.ts';
 
@@ -39,7 +39,7 @@ export class Invariants implements NodeWitness {
   readonly log = new Map<number, Committed>();
   /** Newest entry of each key, deletions included. */
   readonly newest = new Map<string, Committed>();
-  readonly nodes: SimNode[] = [];
+  readonly nodes: CheckedNode[] = [];
   private readonly onNodes = new NodeChecks(this.nodes, this.check.bind(this), (node) =>
     this.onNames.isHolder(node),
   );
@@ -61,6 +61,7 @@ export class Invariants implements NodeWitness {
   /** Nothing at all goes wrong, so that no wait comes to its bound. */
   private readonly isCalm: boolean;
   private latest = 0;
+  private arrivals = 0;
 
   constructor(options: {
     bucket: string;
@@ -80,13 +81,11 @@ export class Invariants implements NodeWitness {
   }
 
   /** Every entry of the objects' bucket, in order, at the moment it is stored. */
-  committed(entry: Entry): void {
+  committed(entry: Entry, record: ActorRecord | undefined): void {
     const former = this.newest.get(entry.key);
-    const record = entry.operation === 'put' ? decodeRecord(entry.value, entry.key) : undefined;
     const committed = { entry, record, former: former?.entry.revision ?? 0 };
     this.log.set(entry.revision, committed);
     this.newest.set(entry.key, committed);
-    this.history.committed(entry);
     const { metadata } = record?.object ?? {};
     const state = record ? JSON.stringify(record.actor.value) : '';
     this.history.say(
@@ -286,7 +285,7 @@ export class Invariants implements NodeWitness {
     uid: string,
     key: string,
     fence: number,
-    arrival = this.history.messages,
+    arrival = ++this.arrivals,
     machine = node,
   ): void {
     this.history.say(`  ${node} obeys ${verb} ${key} of ${fence}`);
@@ -324,7 +323,7 @@ export class Invariants implements NodeWitness {
     }
   }
 
-  started(node: SimNode, uid: string, container: string, runs: readonly ContainerStatus[]): void {
+  started(node: CheckedNode, uid: string, container: string, runs: readonly ContainerStatus[]): void {
     this.history.say(`  ${node.machine} starts ${container} of ${uid}`);
     this.onNames.started(node, uid);
     if (runs.length > 0) this.storage.started(uid);
@@ -332,7 +331,7 @@ export class Invariants implements NodeWitness {
   }
 
   stopping(
-    node: SimNode,
+    node: CheckedNode,
     uid: string,
     container: string,
     runs: readonly ContainerStatus[],

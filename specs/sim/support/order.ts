@@ -1,7 +1,7 @@
 // In which order a pod's containers may start and stop, judged from what the runtime has of them. Pure.
-import type { ContainerStatus } from '../../actors/node/drivers/runtime/port.ts';
-import type { Container } from '../../schemas/pod/container.ts';
-import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
+import type { ContainerStatus } from '../../../actors/node/drivers/runtime/port.ts';
+import type { Container } from '../../../schemas/pod/container.ts';
+import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 
 const isSidecar = ({ restartPolicy }: Container) => restartPolicy === 'Always';
 

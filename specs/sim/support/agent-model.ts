@@ -2,16 +2,16 @@
 // is heard, and finds its containers again after a crash. It stands where the real agent stands, for seeds that are
 // about the kernel and the pods. What survives the agent — containers, fences, counters — is in the Machine.
 
-import { KERNEL_LIMITS } from '../../actors/kernel/limits.ts';
-import { Router } from '../../actors/kernel/sharding/router.ts';
-import type { Offer, ReportAnswer, Run, Stop } from '../../actors/node/protocol.ts';
-import { requestsOf } from '../../actors/pod/requests.ts';
-import { decode, encode, respondError } from '../../messaging/envelope.ts';
-import type { Message, Subscription, Timer } from '../../messaging/ports.ts';
-import { parseNodeVerb, type Subjects, subjectsOf } from '../../messaging/subjects.ts';
-import { TroupeError } from '../../schemas/errors.ts';
-import type { KubeObject } from '../../schemas/object.ts';
-import type { SimProcess } from './process.ts';
+import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
+import { Router } from '../../../actors/kernel/sharding/router.ts';
+import type { Offer, ReportAnswer, Run, Stop } from '../../../actors/node/protocol.ts';
+import { requestsOf } from '../../../actors/pod/requests.ts';
+import type { SimProcess } from '../../../lab/sim/process.ts';
+import { decode, encode, respondError } from '../../../messaging/envelope.ts';
+import type { Message, Subscription, Timer } from '../../../messaging/ports.ts';
+import { parseNodeVerb, type Subjects, subjectsOf } from '../../../messaging/subjects.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 
 export interface Running {
   readonly uid: string;

@@ -1,10 +1,10 @@
 // Faults planted in what claims and volumes owe their users: one volume for a claim, one claim for a volume, one pod
 // where that is asked for, and data that is kept.
 
-import type { PerformEffect } from '../../actors/kernel/registry/definition.ts';
-import { NodeTable } from '../../actors/pod/node-table.ts';
-import { PersistentVolumeClaim } from '../../actors/volume/claim/actor.ts';
-import { volumeMachine } from '../../actors/volume/persistent/machine.ts';
+import type { PerformEffect } from '../../../actors/kernel/registry/definition.ts';
+import { NodeTable } from '../../../actors/pod/node-table.ts';
+import { PersistentVolumeClaim } from '../../../actors/volume/claim/actor.ts';
+import { volumeMachine } from '../../../actors/volume/persistent/machine.ts';
 import { type Planted, replaced } from './planting.ts';
 import { CALM, type Swarm } from './swarm.ts';
 

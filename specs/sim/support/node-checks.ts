@@ -1,10 +1,10 @@
 // What must hold on the machines at each start and stop of a container: where a pod runs, in which order, and on how
 // much of a machine. Asks the nodes themselves, not what the cluster believes of them.
-import type { ContainerStatus } from '../../actors/node/drivers/runtime/port.ts';
-import { requestsOf } from '../../actors/pod/requests.ts';
-import type { KubeObject } from '../../schemas/object.ts';
-import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
-import type { SimNode } from './nodes.ts';
+import type { ContainerStatus } from '../../../actors/node/drivers/runtime/port.ts';
+import { requestsOf } from '../../../actors/pod/requests.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
+import type { CheckedNode } from './nodes.ts';
 import { startFault, stopFault } from './order.ts';
 
 type Check = (holds: boolean, invariant: string, expected: unknown, actual: unknown) => void;
@@ -15,14 +15,14 @@ interface Known {
 }
 
 export class NodeChecks {
-  private readonly nodes: readonly SimNode[];
+  private readonly nodes: readonly CheckedNode[];
   private readonly check: Check;
   private readonly pods = new Map<string, Known>();
 
-  private readonly isHolder: (node: SimNode) => boolean;
+  private readonly isHolder: (node: CheckedNode) => boolean;
 
   /** `isHolder`: the machine is the node by its record; what another one runs runs without its word. */
-  constructor(nodes: readonly SimNode[], check: Check, isHolder: (node: SimNode) => boolean) {
+  constructor(nodes: readonly CheckedNode[], check: Check, isHolder: (node: CheckedNode) => boolean) {
     this.nodes = nodes;
     this.check = check;
     this.isHolder = isHolder;
@@ -34,7 +34,7 @@ export class NodeChecks {
   }
 
   /** What runs elsewhere at this instant is asked of every node. */
-  started(node: SimNode, uid: string, container: string, runs: readonly ContainerStatus[]): void {
+  started(node: CheckedNode, uid: string, container: string, runs: readonly ContainerStatus[]): void {
     const spec = this.pods.get(uid)?.spec;
     const fault = spec && runs.length > 0 ? startFault(spec, container, runs) : undefined;
     const invariant = 'init containers end well, once and in order, before others start';
@@ -42,14 +42,14 @@ export class NodeChecks {
     void this.lookEverywhere(node, uid);
   }
 
-  stopping(node: SimNode, uid: string, container: string, runs: readonly ContainerStatus[]): void {
+  stopping(node: CheckedNode, uid: string, container: string, runs: readonly ContainerStatus[]): void {
     const spec = this.pods.get(uid)?.spec;
     const fault = spec && stopFault(spec, container, runs);
     const invariant = 'a sidecar is told to stop when the others have ended';
     this.check(!fault, invariant, 'order', `${node.name}: ${fault}`);
   }
 
-  private async lookEverywhere(node: SimNode, uid: string): Promise<void> {
+  private async lookEverywhere(node: CheckedNode, uid: string): Promise<void> {
     const valid = this.nodes.filter((one) => one === node || this.isHolder(one));
     if (!this.isHolder(node)) return;
     const everywhere = await Promise.all(valid.map(async (one) => ({ one, pods: await one.pods() })));

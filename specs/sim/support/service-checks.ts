@@ -2,19 +2,19 @@
 // packets go to those that the slices name, and so do its names. Asks the nodes themselves. And what must hold of each
 // Service as it is stored: its addresses and ports are its own.
 import { decode, encode } from 'dns-packet';
-import type { ActorRecord } from '../../actors/kernel/store/record.ts';
-import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
-import { routesOf } from '../../actors/node/agent/proxy/compile.ts';
-import { RouteTable } from '../../actors/node/agent/proxy/route-table.ts';
-import { ServiceTable } from '../../actors/node/agent/services/table.ts';
-import type { PortRoute, PortRoutes, Target } from '../../actors/node/drivers/proxy/port.ts';
-import { CLAIM_PLURALS, claimIn, claimKey } from '../../actors/service/claim-key.ts';
-import { idOfKey, keyOf } from '../../messaging/identity.ts';
-import type { Pod } from '../../schemas/pod/kind.ts';
-import type { EndpointSlice } from '../../schemas/service/endpoint-slice.ts';
-import type { Service } from '../../schemas/service/kind.ts';
+import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
+import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';
+import { routesOf } from '../../../actors/node/agent/proxy/compile.ts';
+import { RouteTable } from '../../../actors/node/agent/proxy/route-table.ts';
+import { ServiceTable } from '../../../actors/node/agent/services/table.ts';
+import type { PortRoute, PortRoutes, Target } from '../../../actors/node/drivers/proxy/port.ts';
+import { CLAIM_PLURALS, claimIn, claimKey } from '../../../actors/service/claim-key.ts';
+import { idOfKey, keyOf } from '../../../messaging/identity.ts';
+import type { Pod } from '../../../schemas/pod/kind.ts';
+import type { EndpointSlice } from '../../../schemas/service/endpoint-slice.ts';
+import type { Service } from '../../../schemas/service/kind.ts';
 import type { Committed, Invariants } from './invariants.ts';
-import type { SimNode } from './nodes.ts';
+import type { CheckedNode } from './nodes.ts';
 import { LAB, SERVICES } from './shapes.ts';
 
 const CLAIMS: readonly string[] = Object.values(CLAIM_PLURALS);
@@ -29,7 +29,7 @@ export interface Led {
 /** Which node leads packets or names elsewhere than the slices say, or whose slices name others than the ready pods. */
 export async function misled(
   newest: ReadonlyMap<string, Committed>,
-  nodes: readonly SimNode[],
+  nodes: readonly CheckedNode[],
 ): Promise<string | undefined> {
   const table = tableOf(newest);
   const ready = readyIn(newest);
@@ -61,7 +61,7 @@ export async function misled(
 export function leadingTo(
   told: { readonly uid: string; readonly graceSeconds: number },
   newest: ReadonlyMap<string, Committed>,
-  nodes: readonly SimNode[],
+  nodes: readonly CheckedNode[],
 ): string | undefined {
   const pods = [...newest].flatMap(([key, { record }]) =>
     record && key.startsWith('pods.') ? [record.object as Pod] : [],

@@ -2,20 +2,20 @@
 // notice within a stated number of seeds. None needs a hook in production code: a port is wrapped, or one method of
 // one class is replaced for as long as the plant lasts. A simulator that finds none of these would prove nothing.
 
-import { Activation } from '../../actors/kernel/activation/activation.ts';
-import type { Decision } from '../../actors/kernel/activation/decide.ts';
-import { Fences } from '../../actors/kernel/activation/fences.ts';
-import { Host } from '../../actors/kernel/host.ts';
-import { Hosts } from '../../actors/kernel/sharding/hosts.ts';
-import { Shards } from '../../actors/kernel/sharding/shards.ts';
-import { Deadlines } from '../../actors/kernel/timers/deadlines.ts';
-import { Timers } from '../../actors/kernel/timers/timers.ts';
-import { PodWorker } from '../../actors/node/agent/pod/worker.ts';
-import { ClusterReferences } from '../../actors/node/agent/references/cluster.ts';
-import { Roster } from '../../actors/node/agent/roster.ts';
-import { decode, encode } from '../../messaging/envelope.ts';
-import type { Bucket } from '../../messaging/ports.ts';
-import { hasCode } from '../../schemas/errors.ts';
+import { Activation } from '../../../actors/kernel/activation/activation.ts';
+import type { Decision } from '../../../actors/kernel/activation/decide.ts';
+import { Fences } from '../../../actors/kernel/activation/fences.ts';
+import { Host } from '../../../actors/kernel/host.ts';
+import { Hosts } from '../../../actors/kernel/sharding/hosts.ts';
+import { Shards } from '../../../actors/kernel/sharding/shards.ts';
+import { Deadlines } from '../../../actors/kernel/timers/deadlines.ts';
+import { Timers } from '../../../actors/kernel/timers/timers.ts';
+import { PodWorker } from '../../../actors/node/agent/pod/worker.ts';
+import { ClusterReferences } from '../../../actors/node/agent/references/cluster.ts';
+import { Roster } from '../../../actors/node/agent/roster.ts';
+import { decode, encode } from '../../../messaging/envelope.ts';
+import type { Bucket } from '../../../messaging/ports.ts';
+import { hasCode } from '../../../schemas/errors.ts';
 import { AgentModel } from './agent-model.ts';
 import { PLANTED_IN_NODES, REAL } from './planted-nodes.ts';
 import { PLANTED_IN_STORAGE } from './planted-storage.ts';

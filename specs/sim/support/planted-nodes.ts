@@ -1,14 +1,14 @@
 // Faults planted in what a node owes its cluster: its name, its pods, its routes, its range of addresses; and in what
 // Services owe each other.
-import { Membership } from '../../actors/node/agent/membership.ts';
-import { Drain } from '../../actors/node/agent/proxy/drain.ts';
-import { ServiceProxy } from '../../actors/node/agent/proxy/proxy.ts';
-import { Roster } from '../../actors/node/agent/roster.ts';
-import { Peers } from '../../actors/node/drivers/network/peers.ts';
-import { nodeEffects } from '../../actors/node/effects.ts';
-import { free } from '../../actors/service/claim-key.ts';
-import { ClaimSweep } from '../../actors/service/sweep.ts';
-import type { EndpointSlice } from '../../schemas/service/endpoint-slice.ts';
+import { Membership } from '../../../actors/node/agent/membership.ts';
+import { Drain } from '../../../actors/node/agent/proxy/drain.ts';
+import { ServiceProxy } from '../../../actors/node/agent/proxy/proxy.ts';
+import { Roster } from '../../../actors/node/agent/roster.ts';
+import { Peers } from '../../../actors/node/drivers/network/peers.ts';
+import { nodeEffects } from '../../../actors/node/effects.ts';
+import { free } from '../../../actors/service/claim-key.ts';
+import { ClaimSweep } from '../../../actors/service/sweep.ts';
+import type { EndpointSlice } from '../../../schemas/service/endpoint-slice.ts';
 import { type Planted, replaced } from './planting.ts';
 import { CALM, type Swarm } from './swarm.ts';
 

@@ -1,7 +1,7 @@
 // An Alarm rings a number of times by stored deadlines and tells a Counter each time, so that a lost deadline, one that
 // fires early or twice, or an effect before its commit shows. Made for being watched.
 import { assign, setup } from 'xstate';
-import type { KubeObject } from '../../schemas/object.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 
 export interface AlarmContext {
   readonly object: KubeObject;

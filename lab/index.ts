@@ -1,0 +1,25 @@
+// `troupe/lab`: runs manifests and users' kinds under faults in a deterministic simulation.
+export type {
+  Divergence,
+  PodState,
+  Recording,
+  ReplayFile,
+  RunResult,
+  RunTimeline,
+  Seed,
+  SimResult,
+  StepResult,
+  TraceEvent,
+  Violation,
+} from './engine/result.ts';
+export type { ClusterState, StateFilter } from './engine/state.ts';
+export { type FailureGroup, type FaultTotal, faultTotals, groupFailures } from './engine/summary.ts';
+export { always, type Condition, eventually, type Invariant, isInvariant } from './engine/user-invariants.ts';
+export type { RunningContainer } from './engine/world.ts';
+export { defaultScenario, parseScenario } from './scenarios/parse.ts';
+export type { Scenario } from './scenarios/scenario.ts';
+export type { ScenarioSpec } from './scenarios/spec.ts';
+export { checkDeterminism, type ReplayOptions, replay, shrink } from './sim/replay.ts';
+export { runSeed, type SeedOptions } from './sim/run.ts';
+export { assertPassed, type SimulateOptions, type Simulation, simulate } from './sim/simulate.ts';
+export type { RunCode, UserCode } from './sim/user-code.ts';

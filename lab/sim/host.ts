@@ -1,0 +1,53 @@
+// A production host in a simulated process.
+import { type RunningHost, startHost } from '../../actors/host.ts';
+import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
+import type { SimCluster } from './cluster.ts';
+import { Member } from './member.ts';
+import type { SimProcess } from './process.ts';
+import { CLUSTER } from './trace.ts';
+
+export class SimHost extends Member {
+  running: RunningHost | undefined;
+  readonly #shards: number;
+  readonly #definitions: readonly ActorDefinition[];
+
+  constructor(cluster: SimCluster, name: string, definitions: readonly ActorDefinition[]) {
+    super(name, cluster.newProcess.bind(cluster));
+    this.#shards = cluster.shards;
+    this.#definitions = definitions;
+  }
+
+  override crash(): void {
+    super.crash();
+    this.running?.crash();
+    this.running = undefined;
+  }
+
+  /** Hands its actors over and exits. Returns the function that starts it again. */
+  shutDown(): () => void {
+    return this.keepDown(() => {
+      const { running, process } = this;
+      this.running = undefined;
+      void running
+        ?.stop()
+        .catch((error) => process!.world.trace.log('warn', 'host failed to stop', { message: String(error) }))
+        .then(() => {
+          if (this.process !== process) return;
+          this.process = undefined;
+          this.start();
+        });
+    });
+  }
+
+  protected boot(process: SimProcess): void {
+    const { world } = process;
+    const restart = (reason: unknown): void => this.exited(process, reason);
+    const settings = { definitions: this.#definitions, limits: { shards: this.#shards } };
+    startHost({ world, cluster: CLUSTER, name: this.machine, ...settings }).then((running) => {
+      if (this.process !== process) return;
+      this.running = running;
+      const { replaced } = running.kernel;
+      replaced.addEventListener('abort', () => restart(replaced.reason));
+    }, restart);
+  }
+}

@@ -1,0 +1,34 @@
+// Matches the image patterns of a scenario, and decides how a simulated container ends.
+import type { SimulatedRun } from '../../actors/node/drivers/simulated/runtime-images.ts';
+import type { Random } from '../../messaging/ports.ts';
+import { controllerOf } from '../../schemas/owner.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import type { ImageBehavior } from '../scenarios/scenario.ts';
+
+/** How long these run if the scenario does not say. All other containers run until they are stopped. */
+const INIT_CONTAINER_MS = 1_000;
+const JOB_CONTAINER_MS = 5_000;
+
+/** `reference` is complete, such as `docker.io/library/nginx:latest`. A pattern may omit Docker Hub and the tag. */
+export function matchesImage(pattern: string, reference: string): boolean {
+  // A reference with a digest has no tag.
+  const parts = pattern.replace(/:[^:/@]+@/, '@').split('*');
+  const name = parts.map((part) => part.replace(/\W/g, '\\$&')).join('.*');
+  return new RegExp(`^(docker\\.io/(library/)?)?${name}([:@][^/]*)?$`).test(reference);
+}
+
+/** A container that would complete fails instead if a dependency is unavailable when it starts. */
+export function exitOf(
+  { crashAfterMs, crashPercent = 100, completeAfterMs }: Partial<ImageBehavior>,
+  container: { readonly pod: Pod | undefined; readonly name: string; readonly hasDependencies: boolean },
+  random: Random,
+): Pick<SimulatedRun, 'exitAfterMs' | 'exitCode'> {
+  const { pod, name, hasDependencies } = container;
+  const init = pod?.spec?.initContainers?.find((one) => one.name === name);
+  let exitAfterMs = completeAfterMs;
+  if (init && init.restartPolicy !== 'Always') exitAfterMs ??= INIT_CONTAINER_MS;
+  if (!init && pod && controllerOf(pod)?.kind === 'Job') exitAfterMs ??= JOB_CONTAINER_MS;
+  const canCrash = crashAfterMs !== undefined && crashAfterMs <= (completeAfterMs ?? crashAfterMs);
+  if (canCrash && random.next() * 100 < crashPercent) return { exitAfterMs: crashAfterMs, exitCode: 1 };
+  return { exitAfterMs, exitCode: hasDependencies ? 0 : 1 };
+}

@@ -1,0 +1,162 @@
+// A production agent in a simulated process, on a machine whose containers and disk outlive that process.
+import { type AgentOptions, startAgent } from '../../actors/node/agent/agent.ts';
+import type { Levels } from '../../actors/node/agent/ports.ts';
+import { MemoryNameSockets } from '../../actors/node/drivers/dns/memory-sockets.ts';
+import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
+import { MemoryPodRoutes } from '../../actors/node/drivers/network/memory-routes.ts';
+import { MemoryPacketRules } from '../../actors/node/drivers/proxy/memory-rules.ts';
+import {
+  type RuntimeCall,
+  SimulatedRuntime,
+  type SimulatedRuntimeOptions,
+} from '../../actors/node/drivers/simulated/runtime.ts';
+import { simulatedError } from '../../actors/node/drivers/simulated/runtime-errors.ts';
+import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
+import { POD_NETWORK } from '../../actors/node/effects.ts';
+import { simulatedDrivers } from '../../library/simulated-node.ts';
+import { ProcessClock } from './clock.ts';
+import type { SimCluster } from './cluster.ts';
+import { Member } from './member.ts';
+import type { SimProcess } from './process.ts';
+import { CLUSTER } from './trace.ts';
+
+const LATENCY_MS = { runPodSandbox: 200, createContainer: 20, startContainer: 50, removePodSandbox: 20 };
+const NEEDS_DISK: readonly RuntimeCall[] = ['pullImage', 'runPodSandbox', 'createContainer'];
+const NO_SPACE = 'no space left on device';
+const DISK_BYTES = 100 * 2 ** 30;
+
+export interface SimNodeOptions {
+  readonly name: string;
+  /** Default: the name. Two machines can claim one node name. */
+  readonly machine?: string;
+  readonly address: string;
+  readonly agent: Partial<AgentOptions>;
+  readonly runtime: Pick<SimulatedRuntimeOptions, 'images' | 'describeImage' | 'onEvent'>;
+}
+
+class FillableFiles extends MemoryFiles {
+  /** The number of active `disk-full` faults. */
+  fills = 0;
+
+  override async write(path: string, content: Uint8Array): Promise<void> {
+    if (this.fills > 0) throw Object.assign(new Error(`ENOSPC: ${NO_SPACE}`), { code: 'ENOSPC' });
+    await super.write(path, content);
+  }
+}
+
+export class SimNode extends Member {
+  readonly name: string;
+  readonly address: string;
+  /** The clock of the containers. It keeps running while the agent is down. */
+  readonly clock: ProcessClock;
+  readonly runtime: SimulatedRuntime;
+  protected readonly volumes = new MemoryVolumes();
+  protected readonly podRoutes = new MemoryPodRoutes();
+  protected readonly packets: MemoryPacketRules;
+  protected names: MemoryNameSockets | undefined;
+  protected podCIDR = '';
+  readonly #files = new FillableFiles();
+  readonly #cluster: SimCluster;
+  readonly #agent: Partial<AgentOptions>;
+  #freezes = 0;
+
+  constructor(cluster: SimCluster, { name, machine = name, address, agent, runtime }: SimNodeOptions) {
+    super(machine, cluster.newProcess.bind(cluster));
+    const random = cluster.random.fork(`machine ${machine}`);
+    const clock = new ProcessClock(cluster.timeline);
+    this.name = name;
+    this.address = address;
+    this.clock = clock;
+    this.#cluster = cluster;
+    this.#agent = agent;
+    this.packets = new MemoryPacketRules({ clock, random, addresses: [address], podNetwork: POD_NETWORK });
+    this.runtime = new SimulatedRuntime({
+      ...runtime,
+      clock,
+      random,
+      podCIDR: '10.244.0.0/24',
+      latencyMs: LATENCY_MS,
+      fault: (call) =>
+        this.#files.fills > 0 && NEEDS_DISK.includes(call)
+          ? simulatedError('diskFull', call, NO_SPACE)
+          : undefined,
+    });
+  }
+
+  override crash(): void {
+    super.crash();
+    this.runtime.close();
+  }
+
+  /** Kills the agent and all containers. */
+  powerOff(): () => void {
+    const restart = this.keepDown();
+    this.runtime.losePower();
+    this.runtime.kill();
+    return restart;
+  }
+
+  /** Pauses the agent and all containers. */
+  freeze(): () => void {
+    const resume = this.pause();
+    this.#freezes += 1;
+    this.clock.pause();
+    return () => {
+      this.#freezes -= 1;
+      if (this.#freezes === 0) this.clock.resume();
+      resume();
+    };
+  }
+
+  fillDisk(): () => void {
+    this.#files.fills += 1;
+    return () => {
+      this.#files.fills -= 1;
+    };
+  }
+
+  override skewClock(offsetMs: number): () => void {
+    const reset = super.skewClock(offsetMs);
+    this.clock.skewMs += offsetMs;
+    return () => {
+      this.clock.skewMs -= offsetMs;
+      reset();
+    };
+  }
+
+  protected boot(process: SimProcess): void {
+    const { name: node, address, runtime, volumes } = this;
+    const { world } = process;
+    runtime.revive();
+    this.names = new MemoryNameSockets(process.clock);
+    const machine = { runtime, volumes, files: this.#files, names: this.names };
+    const drivers = simulatedDrivers({ world, node, address, machine });
+    startAgent({
+      ...drivers,
+      world,
+      node,
+      cluster: CLUSTER,
+      shards: this.#cluster.shards,
+      identity: { id: this.machine },
+      runtime: process.outside(runtime),
+      files: process.outside(this.#files),
+      volumes: process.outside(volumes),
+      storage: process.outside(drivers.storage),
+      prober: process.outside(drivers.prober),
+      routes: process.outside(this.podRoutes),
+      packets: process.outside(this.packets),
+      levels: { read: async () => this.#levels() },
+      onPodCIDR: (cidr) => {
+        this.podCIDR = cidr;
+        runtime.usePodCIDR(cidr);
+      },
+      ...this.#agent,
+    }).catch((error) => this.exited(process, error));
+  }
+
+  #levels(): Levels {
+    return {
+      'nodefs.available': { capacity: DISK_BYTES, available: this.#files.fills > 0 ? 0 : DISK_BYTES },
+    };
+  }
+}

@@ -1,0 +1,58 @@
+// Repeats runs: to reproduce a failure, to detect nondeterminism, and to shrink a failure to the steps that it needs.
+import { refuse } from '../../library/option-rules.ts';
+import { hasCode } from '../../schemas/errors.ts';
+import type { ReplayFile, SimResult } from '../engine/result.ts';
+import { isAlike } from '../engine/summary.ts';
+import { execute, runSeed, type SeedOptions } from './run.ts';
+import type { UserCode } from './user-code.ts';
+
+export type ReplayOptions = UserCode & Pick<SeedOptions, 'record'>;
+
+/** Repeats a run. The result has a `divergence` if the trace differs. Errors: as for `runSeed`. */
+export async function replay(file: ReplayFile, options: ReplayOptions = {}): Promise<SimResult> {
+  const isReplay = file?.kind === 'Replay' && file.apiVersion === 'lab.troupe.dev/v1';
+  if (!isReplay || typeof file.stepHashes !== 'string' || !file.requires?.kinds || !file.requires.invariants)
+    refuse('replay', 'not a complete file of kind Replay in lab.troupe.dev/v1');
+  const { objects, scenario, seed, skip } = file;
+  return (await execute({ ...options, objects, scenario, seed, skip }, file)).result;
+}
+
+/** Runs a seed twice. Returns the first result, with a `divergence` if the second run differs. */
+export async function checkDeterminism(options: SeedOptions): Promise<SimResult> {
+  const { result, file } = await execute(options);
+  const { divergence } = (await execute(options, file)).result;
+  return divergence ? { ...result, divergence } : result;
+}
+
+/**
+ * Removes faults and user steps from a failed run until it needs every remaining one to fail in the same way. A run
+ * that does not replay is returned unshrunk, with its `divergence`.
+ */
+export async function shrink(file: ReplayFile, options: ReplayOptions = {}): Promise<SimResult> {
+  let best = await replay(file, options);
+  const { violation, divergence } = best;
+  if (!violation || divergence) return best;
+  const { objects, scenario, seed } = file;
+  const failsWithout = async (steps: SimResult['steps']): Promise<boolean> => {
+    const skip = [...best.replay!.skip, ...steps.map(({ id }) => id)];
+    try {
+      const result = await runSeed({ ...options, objects, scenario, seed, skip });
+      if (isAlike(violation, result.violation)) best = result;
+      return best === result;
+    } catch (error) {
+      // A remaining step can need a removed one.
+      if (hasCode(error, 'INVALID')) return false;
+      throw error;
+    }
+  };
+  const idle = best.steps.filter(({ hits }) => hits === 0);
+  if (idle.length > 0) await failsWithout(idle);
+  for (let size = Math.ceil(best.steps.length / 2); size > 0; ) {
+    const before = best;
+    for (let index = 0; index < best.steps.length; ) {
+      if (!(await failsWithout(best.steps.slice(index, index + size)))) index += size;
+    }
+    if (size > 1 || best === before) size >>= 1;
+  }
+  return best;
+}

@@ -1,0 +1,146 @@
+// The simulated world of a scenario: production hosts and agents, the user's kinds, and simulated containers.
+import type { ActorDefinition, PerformEffect } from '../../actors/kernel/registry/definition.ts';
+import { SIMULATED_CAPACITY } from '../../library/simulated-node.ts';
+import type { Client } from '../../messaging/client/index.ts';
+import { idOfKey, shardOf } from '../../messaging/identity.ts';
+import type { NetworkFaults } from '../../messaging/memory/index.ts';
+import { subjectsOf } from '../../messaging/subjects.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { bytesOf, cpuMillis } from '../../schemas/quantity.ts';
+import { hasCondition } from '../engine/objects.ts';
+import type { Seed } from '../engine/result.ts';
+import type { Injection, LabWorld, RunningContainer, WorldFault } from '../engine/world.ts';
+import type { NodeLayout, Scenario } from '../scenarios/scenario.ts';
+import { SimCluster } from './cluster.ts';
+import { SimContainers } from './containers.ts';
+import { injectFault } from './faults.ts';
+import { SimHost } from './host.ts';
+import { SimNode } from './node.ts';
+import { CLUSTER, isHeartbeat } from './trace.ts';
+
+/** Fewer than in production, because every seed pays for leasing them. */
+const SHARDS = 16;
+const START_MS = 60_000;
+const START_POLL_MS = 100;
+/** A user's effect stands for I/O, so its result takes up to this long. A crash meanwhile makes it run again. */
+const MAX_EFFECT_MS = 100;
+
+/** Constant, so that messages keep their order as in NATS. Heartbeats are most messages, and need no timer. */
+const LATENCY: NetworkFaults = {
+  onMessage: (_from, _to, subject) => (isHeartbeat(subject) ? 'deliver' : { delayMs: 0.5 }),
+  onWrite: () => ({ delayMs: 1, replyDelayMs: 1 }),
+};
+
+export class SimWorld extends SimCluster implements LabWorld {
+  readonly hosts: readonly string[];
+  readonly simHosts: ReadonlyMap<string, SimHost>;
+  readonly simNodes: ReadonlyMap<string, SimNode>;
+  readonly runtimes: SimContainers;
+  #client: Client | undefined;
+
+  constructor({ cluster, images }: Scenario, seed: Seed, definitions: readonly ActorDefinition[] = []) {
+    super({ seed, shards: SHARDS, keepsEvents: true });
+    this.addRule(LATENCY);
+    this.runtimes = new SimContainers(this.objects, images, this.random.fork('containers'));
+    this.hosts = Array.from({ length: cluster.hosts }, (_, index) => `h${index + 1}`);
+    const newHost = (name: string) =>
+      new SimHost(
+        this,
+        name,
+        definitions.map((one) => this.#traced(one, name)),
+      );
+    this.simHosts = new Map(this.hosts.map((name) => [name, newHost(name)]));
+    this.simNodes = new Map(
+      cluster.nodes.map((layout, index) => [layout.name, this.#newNode(layout, index)]),
+    );
+  }
+
+  get client(): Client {
+    this.#client ??= this.newClient('(client)');
+    return this.#client;
+  }
+
+  /** Resolves when all hosts serve and all nodes are Ready. */
+  async start(): Promise<void> {
+    await this.openStore();
+    const [hosts, nodes] = [[...this.simHosts.values()], [...this.simNodes.values()]];
+    await this.#startAll(hosts, ({ running }) => running !== undefined);
+    await this.#startAll(nodes, ({ name }) =>
+      hasCondition(this.objects.get('Node', name)?.object ?? {}, 'Ready'),
+    );
+  }
+
+  containers(): readonly RunningContainer[] {
+    return this.runtimes.list();
+  }
+
+  isAvailable(service: string): boolean {
+    return this.runtimes.isAvailable(service);
+  }
+
+  onChange(listener: () => void): () => void {
+    return this.runtimes.onChange(listener);
+  }
+
+  /** The subscriber of the actor's mailbox. */
+  hostOf(key: string): string | undefined {
+    const id = idOfKey(key);
+    const [shard, subjects] = [shardOf(id, this.shards), subjectsOf(CLUSTER)];
+    const mailboxes = [subjects.hosted(id.plural).mailbox(shard, id), subjects.mail(shard, id)];
+    return mailboxes.flatMap((subject) => this.network.interests.match(subject))[0]?.client.name;
+  }
+
+  inject(fault: WorldFault, injection: Injection): () => void {
+    return injectFault(this, fault, injection);
+  }
+
+  async #startAll<T extends SimHost | SimNode>(members: T[], isUp: (member: T) => boolean): Promise<void> {
+    for (const member of members) member.start();
+    for (const member of members) {
+      while (!isUp(member)) {
+        if (member.exitReason) throw member.exitReason;
+        if (this.timeline.elapsedMs > START_MS)
+          throw new TroupeError('INVALID', `${member.machine} did not become ready: check spec.cluster`);
+        await this.timeline.advance(START_POLL_MS);
+      }
+    }
+  }
+
+  #newNode({ name, labels, capacity: { cpu, memory, pods } = {} }: NodeLayout, index: number): SimNode {
+    const capacity = {
+      cpuMillis: cpu ? cpuMillis(cpu) : SIMULATED_CAPACITY.cpuMillis,
+      memoryBytes: memory ? bytesOf(memory) : SIMULATED_CAPACITY.memoryBytes,
+      pods: pods ? bytesOf(pods) : SIMULATED_CAPACITY.pods,
+    };
+    const runtime = this.runtimes.runtimeOptions(() => node);
+    const node: SimNode = new SimNode(this, {
+      name,
+      address: `192.0.2.${index + 1}`,
+      agent: { capacity, labels },
+      runtime,
+    });
+    return node;
+  }
+
+  #traced(definition: ActorDefinition, host: string): ActorDefinition {
+    const random = this.random.fork(`effects ${host} ${definition.kind.plural}`);
+    const traced =
+      (name: string, perform: PerformEffect): PerformEffect =>
+      async (params, scope) => {
+        const result = perform(params, scope);
+        this.trace.effect(
+          host,
+          scope.object,
+          name,
+          await result.then((event) => JSON.stringify(event), String),
+        );
+        await scope.world.clock.sleep(1 + random.below(MAX_EFFECT_MS));
+        return result;
+      };
+    const effects = Object.entries(definition.effects).map(([name, perform]) => [
+      name,
+      traced(name, perform),
+    ]);
+    return { ...definition, effects: Object.fromEntries(effects) };
+  }
+}
