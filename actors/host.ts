@@ -1,14 +1,11 @@
 // A whole host: the kernel with every kind of actor Troupe has, the first namespaces, and ears for the nodes.
 
 import { type ActorId, keyOf } from '../messaging/identity.ts';
-import { autoscalerKind } from '../schemas/autoscaler/kind.ts';
 import { hasCode } from '../schemas/errors.ts';
 import { apiServiceKind } from '../schemas/extension/api-service.ts';
 import { mutatingWebhookKind, validatingWebhookKind } from '../schemas/extension/webhook-configuration.ts';
 import { leaseKind } from '../schemas/lease.ts';
-import { limitRangeKind } from '../schemas/limit-range.ts';
 import type { KubeObject } from '../schemas/object.ts';
-import { resourceQuotaKind } from '../schemas/resource-quota.ts';
 import { FALLBACK_CLASS } from '../schemas/volume/default-class.ts';
 import { podTemplateKind } from '../schemas/workload/template-kind.ts';
 import { RBAC_DEFINITIONS } from './access/roles.ts';
@@ -35,7 +32,9 @@ import { nodeActor } from './node/actor.ts';
 import { nodeRules } from './node/authority/rules.ts';
 import { LIVENESS, type LivenessLimits } from './node/liveness.ts';
 import { Pod } from './pod/actor.ts';
+import { LimitRange } from './policy/limit-range.ts';
 import { NetworkPolicy } from './policy/network/actor.ts';
+import { ResourceQuota } from './policy/quota/actor.ts';
 import { FIRST_CLASSES, PriorityClass } from './priority/actor.ts';
 import { serviceActor } from './service/actor.ts';
 import { POOL_KEY, poolConfig, poolTextIn } from './service/balancer/config.ts';
@@ -54,6 +53,7 @@ import { StorageClass, VolumeSnapshotClass } from './volume/class.ts';
 import { VolumeSnapshotContent } from './volume/content/actor.ts';
 import { PersistentVolume } from './volume/persistent/actor.ts';
 import { VolumeSnapshot } from './volume/snapshot/actor.ts';
+import { HorizontalPodAutoscaler } from './workload/autoscaler/actor.ts';
 import { CronJob } from './workload/cron/actor.ts';
 import { DaemonSet } from './workload/daemon/actor.ts';
 import { Deployment } from './workload/deployment/actor.ts';
@@ -94,10 +94,10 @@ function definitionsFor(
     StatefulSet,
     ControllerRevisions,
     CronJob,
-    passiveActor(autoscalerKind),
-    passiveActor(limitRangeKind),
+    HorizontalPodAutoscaler,
+    LimitRange,
     NetworkPolicy,
-    passiveActor(resourceQuotaKind),
+    ResourceQuota,
     PersistentVolume,
     PersistentVolumeClaim,
     StorageClass,

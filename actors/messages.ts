@@ -38,13 +38,10 @@ import {
   PodRefused,
   PodUnplaced,
 } from './pod/events.ts';
+import { POLICY_MAIL_MESSAGES, POLICY_NODE_MESSAGES } from './policy/messages.ts';
 import { ServiceBalanced } from './service/events.ts';
 import { SNAPSHOT_MAIL_MESSAGES, STORAGE_MAIL_MESSAGES, STORAGE_NODE_MESSAGES } from './volume/messages.ts';
-import { CronSeen, CronUnmade } from './workload/cron/events.ts';
-import { DeploymentCollided, DeploymentSeen } from './workload/deployment/events.ts';
-import { JobSeen, JobUnmade } from './workload/job/events.ts';
-import { SetCounted, SetOrdered, SetUnmade } from './workload/set/events.ts';
-import { PodsSeen, PodsUnmade } from './workload/upkeep/events.ts';
+import { WORKLOAD_MAIL_MESSAGES } from './workload/messages.ts';
 
 export interface MessageRow {
   readonly subject: string;
@@ -216,18 +213,13 @@ export const NODE_MESSAGES: readonly MessageRow[] = [
     answer: 'a [stream](#streams)',
   },
   ...STORAGE_NODE_MESSAGES,
+  ...POLICY_NODE_MESSAGES,
 ];
 
 const toPod = 'troupe.<cluster>.mail.<shard>.pods.<namespace>.<name>';
 const toNamespace = 'troupe.<cluster>.mail.<shard>.namespaces._.<name>';
 const toBudget = 'troupe.<cluster>.mail.<shard>.poddisruptionbudgets.<namespace>.<name>';
 const toService = 'troupe.<cluster>.mail.<shard>.services.<namespace>.<name>';
-const toDeployment = 'troupe.<cluster>.mail.<shard>.deployments.<namespace>.<name>';
-const toSet = 'troupe.<cluster>.mail.<shard>.replicasets.<namespace>.<name>';
-const toDaemonSet = 'troupe.<cluster>.mail.<shard>.daemonsets.<namespace>.<name>';
-const toJob = 'troupe.<cluster>.mail.<shard>.jobs.<namespace>.<name>';
-const toStatefulSet = 'troupe.<cluster>.mail.<shard>.statefulsets.<namespace>.<name>';
-const toCronJob = 'troupe.<cluster>.mail.<shard>.cronjobs.<namespace>.<name>';
 const toNodeActor = 'troupe.<cluster>.mail.<shard>.nodes._.<name>';
 const itself = 'itself';
 
@@ -317,34 +309,8 @@ export const MAIL_MESSAGES: readonly MessageRow[] = [
     about: "The Service's load balancer assignment.",
     body: ServiceBalanced,
   },
-  { subject: toSet, from: 'its reconcile step', about: 'The owned pods.', body: SetCounted },
-  { subject: toSet, from: itself, about: 'Requested pods could not be created.', body: SetUnmade },
-  { subject: toSet, from: 'Deployment', about: 'Scale to this number of pods.', body: SetOrdered },
-  {
-    subject: toDeployment,
-    from: 'its reconcile step',
-    about: 'The owned ReplicaSets.',
-    body: DeploymentSeen,
-  },
-  {
-    subject: toDeployment,
-    from: itself,
-    about: 'The name of the next ReplicaSet is already taken.',
-    body: DeploymentCollided,
-  },
-  {
-    subject: toDaemonSet,
-    from: 'its reconcile step',
-    about: 'The nodes and the owned pods.',
-    body: PodsSeen,
-  },
-  { subject: toDaemonSet, from: itself, about: 'Requested pods could not be created.', body: PodsUnmade },
-  { subject: toJob, from: 'its reconcile step', about: 'The pods that the Job still tracks.', body: JobSeen },
-  { subject: toJob, from: itself, about: 'Requested pods could not be created.', body: JobUnmade },
-  { subject: toStatefulSet, from: 'its reconcile step', about: 'The owned pods.', body: PodsSeen },
-  { subject: toStatefulSet, from: itself, about: 'Requested pods could not be created.', body: PodsUnmade },
-  { subject: toCronJob, from: 'its reconcile step', about: 'The owned Jobs.', body: CronSeen },
-  { subject: toCronJob, from: itself, about: 'The requested Job could not be created.', body: CronUnmade },
+  ...WORKLOAD_MAIL_MESSAGES,
+  ...POLICY_MAIL_MESSAGES,
   ...STORAGE_MAIL_MESSAGES,
   ...SNAPSHOT_MAIL_MESSAGES,
 ];

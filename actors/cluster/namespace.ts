@@ -12,6 +12,7 @@ import { createObject, outdated, type Write } from '../kernel/dispatch/writes.ts
 import { defineKind } from '../kernel/registry/define-kind.ts';
 import type { ActorDefinition, PerformEffect } from '../kernel/registry/definition.ts';
 import type { View } from '../kernel/store/view.ts';
+import { POD_SECURITY } from '../policy/security/admission.ts';
 import { namespaceMachine } from './namespace-machine.ts';
 
 /** Namespaces that every cluster has. */
@@ -64,6 +65,7 @@ export function namespaceActor(apiService: KubeObject): ActorDefinition {
     needsReconcile: ({ record }, view) => missing(record.object, view).length > 0,
     observe: ({ context, view }) => outdated(missing(context.object, view)),
     effects: { drain },
+    plugins: POD_SECURITY,
     status: (state) => ({ phase: state.value === 'present' ? 'Active' : 'Terminating' }),
     checkDelete({ metadata: { name } }) {
       if (!IMMORTAL.includes(name)) return;

@@ -31,10 +31,7 @@ export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router, 
     throw new TroupeError('UNAVAILABLE', `host "${name}" was paused or disconnected: retry the request`);
   const { metadata = {}, spec } = checked(id, body as Asked);
   const { uid, resourceVersion } = metadata;
-  const change = stepsOf(paths.specReplicasPath).reduceRight<any>(
-    (inner, step) => ({ [step]: inner }),
-    spec!.replicas,
-  );
+  const change = replicasPatch(paths, spec!.replicas);
   const patch = { ...(uid && { metadata: { uid } }), ...change };
   const options = joinOptions(resourceVersion ? { resourceVersion } : {}, request.options ?? {});
   const sender = { from: 'api', options, id: request.id, user: request.user };
@@ -55,7 +52,12 @@ function checked({ name }: ActorId, body: Asked): Asked {
 
 const stepsOf = (path: string) => path.split('.').slice(1);
 
-function scaleOf(object: KubeObject, paths: ScalePaths): KubeObject {
+/** The merge patch that sets an object's replicas. */
+export function replicasPatch({ specReplicasPath }: ScalePaths, replicas: unknown): object {
+  return stepsOf(specReplicasPath).reduceRight<any>((inner, step) => ({ [step]: inner }), replicas);
+}
+
+export function scaleOf(object: KubeObject, paths: ScalePaths): KubeObject {
   const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
   const at = (path?: string): any =>
     path && stepsOf(path).reduce((value: any, step) => value?.[step], object);

@@ -4,6 +4,7 @@ import { setsOf } from '../../messaging/client/rollout/revisions.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { Kind } from '../../schemas/kinds.ts';
+import type { LimitRange } from '../../schemas/limit-range.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -16,8 +17,9 @@ import type { ReplicaSet } from '../../schemas/workload/replica-set.ts';
 import type { StatefulSet } from '../../schemas/workload/stateful-set.ts';
 import type { CommandDefinition } from '../command.ts';
 import { describeBudget } from '../describe/budget.ts';
-import { describeNamespace, describeObject } from '../describe/generic.ts';
+import { describeObject } from '../describe/generic.ts';
 import { describeCronJob, describeJob } from '../describe/job.ts';
+import { describeLimitRange, describeNamespace, describeQuota } from '../describe/namespace.ts';
 import { describeNode } from '../describe/node.ts';
 import { Page } from '../describe/page.ts';
 import { describePod } from '../describe/pod.ts';
@@ -127,7 +129,13 @@ async function pageOf(
       describeNode(page, object as Node, await podsOf(client, object.metadata.name), events);
       break;
     case 'namespaces':
-      describeNamespace(page, object);
+      describeNamespace(page, object, ...(await limitsIn(client, object.metadata.name)));
+      break;
+    case 'resourcequotas':
+      describeQuota(page, object);
+      break;
+    case 'limitranges':
+      describeLimitRange(page, object as LimitRange);
       break;
     case 'configmaps':
       describeConfigMap(page, object, events);
@@ -216,4 +224,17 @@ async function podsBeside(client: Client, { metadata }: KubeObject): Promise<Pod
 async function podsOf(client: Client, node: string): Promise<Pod[]> {
   const fieldSelector = `spec.nodeName=${node},status.phase!=Succeeded,status.phase!=Failed`;
   return (await client.list('pods', { fieldSelector })).items as Pod[];
+}
+
+/** The user may lack permission for these lists, and an older host does not serve them. */
+function limitsIn(client: Client, namespace: string) {
+  const itemsOf = <T>(list: Promise<{ readonly items: readonly T[] }>) =>
+    list.then(
+      ({ items }) => items,
+      () => undefined,
+    );
+  return Promise.all([
+    itemsOf(client.resource('resourcequotas').list({ namespace })),
+    itemsOf(client.resource('limitranges').list({ namespace })),
+  ]);
 }

@@ -1,17 +1,9 @@
 // Objects that have no description of their own: metadata first, then every field, as kubectl does for kinds
-// it does not know; and namespaces.
+// it does not know.
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { describeEvents } from './events.ts';
 import type { Page } from './page.ts';
-
-export function describeNamespace(page: Page, object: KubeObject): void {
-  page.field(0, 'Name', object.metadata.name);
-  page.map('Labels', object.metadata.labels);
-  page.annotations(object.metadata.annotations);
-  page.field(0, 'Status', object.status?.phase ?? 'Active');
-  page.line(0, '\nNo resource quota.\n\nNo LimitRange resource.');
-}
 
 export function describeObject(page: Page, object: KubeObject, events: readonly Event[] | undefined): void {
   const { apiVersion, kind, metadata, ...fields } = object;

@@ -1,9 +1,10 @@
-// The kind HorizontalPodAutoscaler, autoscaling/v2: its defaults and columns.
+// The kind HorizontalPodAutoscaler, autoscaling/v2, and its columns.
 
 import { age, type Column, name } from '../columns/column.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { objectOf } from '../object.ts';
+import { setDefaults } from './defaults.ts';
 import { checkAutoscaler } from './rules.ts';
 import {
   autoscalerSpec,
@@ -13,6 +14,7 @@ import {
   type MetricStatus,
   SOURCE_FIELDS,
 } from './spec.ts';
+import { toV2, versionOne } from './v1.ts';
 
 const SHOWN_METRICS = 2;
 
@@ -21,7 +23,7 @@ const column = (header: string, cell: (object: HorizontalPodAutoscaler) => unkno
   cell: (object) => String(cell(object)),
 });
 
-export const autoscalerKind: Kind = {
+const v2: Kind = {
   kind: 'HorizontalPodAutoscaler',
   apiVersion: 'autoscaling/v2',
   plural: 'horizontalpodautoscalers',
@@ -42,29 +44,12 @@ export const autoscalerKind: Kind = {
     objectOf('HorizontalPodAutoscaler', 'autoscaling/v2', autoscalerSpec, autoscalerStatus),
     "Scales a workload by its CPU or memory usage, or by a JetStream consumer's backlog.",
   ),
+  convert: toV2,
   defaults: setDefaults,
   rules: checkAutoscaler,
 };
 
-function setDefaults(autoscaler: HorizontalPodAutoscaler): HorizontalPodAutoscaler {
-  const spec = autoscaler.spec!;
-  spec.minReplicas ??= 1;
-  if (!spec.metrics?.length) {
-    const target = { type: 'Utilization', averageUtilization: 80 } as const;
-    spec.metrics = [{ type: 'Resource', resource: { name: 'cpu', target } }];
-  }
-  const { behavior } = spec;
-  if (!behavior) return autoscaler;
-  const policy = (type: 'Pods' | 'Percent', value: number) => ({ type, value, periodSeconds: 15 });
-  behavior.scaleUp = {
-    stabilizationWindowSeconds: 0,
-    selectPolicy: 'Max',
-    policies: [policy('Pods', 4), policy('Percent', 100)],
-    ...behavior.scaleUp,
-  };
-  behavior.scaleDown = { selectPolicy: 'Max', policies: [policy('Percent', 100)], ...behavior.scaleDown };
-  return autoscaler;
-}
+export const autoscalerKind: Kind = { ...v2, versions: [v2, versionOne(v2)] };
 
 function targetsOf({ spec, status }: HorizontalPodAutoscaler): string {
   const all = (spec?.metrics ?? []).map((metric, i) => targetOf(metric, status?.currentMetrics?.[i]));

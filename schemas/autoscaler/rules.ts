@@ -3,8 +3,16 @@
 import type { Findings } from '../findings.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
 import { nanosOf } from '../quantity.ts';
-import { type HorizontalPodAutoscaler, type MetricSpec, type ScalingRules, SOURCE_FIELDS } from './spec.ts';
+import type { LabelSelector } from '../references.ts';
+import {
+  BACKLOG_METRIC,
+  type HorizontalPodAutoscaler,
+  type MetricSpec,
+  type ScalingRules,
+  SOURCE_FIELDS,
+} from './spec.ts';
 
+const JETSTREAM_NAME = /^[^\s\p{Cc}.*>/\\]{1,255}$/u;
 const MAX_WINDOW_SECONDS = 3_600;
 const MAX_PERIOD_SECONDS = 1_800;
 
@@ -25,12 +33,38 @@ export function checkAutoscaler({ spec }: HorizontalPodAutoscaler, findings: Fin
 }
 
 function checkMetric(metric: MetricSpec, path: string, findings: Findings): void {
+  if (!Object.hasOwn(SOURCE_FIELDS, metric.type)) return;
   for (const [type, field] of Object.entries(SOURCE_FIELDS)) {
     const at = `${path}.${field}`;
     if (type !== metric.type) {
       if (metric[field]) findings.forbidden(at, 'must populate the given metric source only');
     } else if (metric[field]) checkTarget(metric, `${at}.target`, findings);
     else findings.required(at, 'must populate information for the given metric source');
+  }
+  const external = metric.external?.metric;
+  if (external?.name === BACKLOG_METRIC)
+    checkConsumer(external.selector ?? {}, `${path}.external.metric.selector`, findings);
+  else if (!['cpu', 'memory'].includes((metric.resource ?? metric.containerResource)?.name ?? '')) {
+    findings.warn(
+      `${path}: only cpu, memory and ${BACKLOG_METRIC} are measured; this metric prevents scaling down`,
+    );
+  }
+}
+
+function checkConsumer(
+  { matchLabels = {}, matchExpressions = [] }: LabelSelector,
+  path: string,
+  findings: Findings,
+): void {
+  const { stream, consumer, ...others } = matchLabels;
+  for (const [label, name] of Object.entries({ stream, consumer })) {
+    const field = `${path}.matchLabels[${label}]`;
+    if (!name) findings.required(field, `the name of the JetStream ${label}`);
+    else if (!JETSTREAM_NAME.test(name))
+      findings.invalid(field, name, `must be the name of a JetStream ${label}`);
+  }
+  if (Object.keys(others).length + matchExpressions.length > 0) {
+    findings.forbidden(path, 'may only have the matchLabels stream and consumer');
   }
 }
 

@@ -7,7 +7,14 @@ import { labelSelector } from '../references.ts';
 import { choice, int32, int64, quantity, text, time } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
 
-const reference = struct('CrossVersionObjectReference', { kind: text, name: text }, { apiVersion: text });
+/** The External metric that hosts read themselves. */
+export const BACKLOG_METRIC = 'jetstream_consumer_backlog';
+
+export const reference = struct(
+  'CrossVersionObjectReference',
+  { kind: text, name: text },
+  { apiVersion: text },
+);
 const metric = struct('MetricIdentifier', { name: text }, { selector: labelSelector });
 const type = choice('ContainerResource', 'External', 'Object', 'Pods', 'Resource');
 const amounts = {
@@ -18,7 +25,7 @@ const amounts = {
 const target = struct('MetricTarget', { type: choice('Utilization', 'Value', 'AverageValue') }, amounts);
 const current = struct('MetricValueStatus', {}, amounts);
 
-const metricSpec = struct(
+export const metricSpec = struct(
   'MetricSpec',
   { type },
   {
@@ -78,15 +85,17 @@ const scalingRules = struct(
   },
 );
 
+export const behavior = struct(
+  'HorizontalPodAutoscalerBehavior',
+  {},
+  { scaleDown: scalingRules, scaleUp: scalingRules },
+);
+
 export const autoscalerSpec = struct(
   'HorizontalPodAutoscalerSpec',
   { maxReplicas: int32, scaleTargetRef: meta(reference, 'An object with the scale subresource.') },
   {
-    behavior: struct(
-      'HorizontalPodAutoscalerBehavior',
-      {},
-      { scaleDown: scalingRules, scaleUp: scalingRules },
-    ),
+    behavior,
     metrics: meta(list(metricSpec), 'The metric that needs the most replicas decides. Default: 80% CPU.'),
     minReplicas: meta(int32, { description: 'May be 0 with an External metric.', default: 1 }),
   },

@@ -1,10 +1,13 @@
 // Services led by ip_vs, with our table of nftables beside it, in a kernel that has both: where packets go, who leads
 // them, and what is left of it.
+
+import { RealFirewall } from '../../actors/node/drivers/firewall/real.ts';
 import { IpvsKernel } from '../../actors/node/drivers/network/ipvs/kernel.ts';
 import { IpvsPacketRules } from '../../actors/node/drivers/network/ipvs/real-rules.ts';
 import { removePacketRules } from '../../actors/node/drivers/network/nftables/real-rules.ts';
 import { packetRules } from '../../actors/node/drivers/network/packet-rules.ts';
 import type { Run } from '../../actors/node/drivers/network/real-routes.ts';
+import { spansOf } from '../../actors/policy/network/spans.ts';
 import {
   all,
   counted,
@@ -15,7 +18,7 @@ import {
   routesOf,
   target,
 } from '../support/packet-rules.ts';
-import { BRIDGE, ipvsWorld, type KernelWorld, kernelWorld, OWN } from '../support/packet-world.ts';
+import { ADDRESS, BRIDGE, ipvsWorld, type KernelWorld, kernelWorld, OWN } from '../support/packet-world.ts';
 
 // Emulated, each small program takes a tenth of a second.
 jest.setTimeout(120_000);
@@ -72,6 +75,27 @@ describe('a node that leads Services by ip_vs', () => {
   };
 
   beforeEach(leave);
+
+  test('applies NetworkPolicies to the client and the backend', async () => {
+    await open().keep(OWN, routesOf(route({ targets: [target('p2')] })));
+    const firewall = new RealFirewall(BRIDGE, world.run);
+    const addressSets = [spansOf(ADDRESS.p1), spansOf(ADDRESS.p2)];
+    const ingress = [{ ip: ADDRESS.p2, ingress: [{ peers: 0 }] }];
+    const egress = [
+      { ip: ADDRESS.p1, egress: [{ peers: 1 }] },
+      { ip: ADDRESS.p3, egress: [] },
+    ];
+    try {
+      for (const pods of [ingress, egress]) {
+        expect(await firewall.apply({ pods, addressSets })).toBeUndefined();
+        expect(await answers()).toEqual(['p2']);
+        expect(await world.ask({ from: 'node', to: IP, port: 80 })).toMatchObject([{ by: 'p2' }]);
+        expect(await world.ask({ from: 'p3', to: IP, port: 80, isHopeless: true })).toEqual(['silent']);
+      }
+    } finally {
+      await firewall.apply({ pods: [], addressSets: [] });
+    }
+  });
 
   test('leaves the machine as it was, and what others have on it all the while', async () => {
     await world.run('nft', ['-f', '-'], 'table ip mine { chain mine { ip daddr 10.96.0.1 accept; }; }');

@@ -13,6 +13,7 @@ import type { ActorDefinition } from '../../kernel/registry/definition.ts';
 import { passiveActor } from '../../kernel/registry/passive.ts';
 import { Router } from '../../kernel/sharding/router.ts';
 import { openBuckets } from '../../kernel/store/host-buckets.ts';
+import { ResourceQuota } from '../../policy/quota/actor.ts';
 import { garbageCollection } from '../garbage-collector.ts';
 import { registerCustomKinds } from './registration.ts';
 
@@ -48,7 +49,7 @@ export async function startKindHosts({
     for (const definition of definitions) {
       const opened = await openBuckets(shared);
       await publish(definition, shared, opened.settled.shards);
-      const known = [...KINDS.map(passiveActor), RoleBinding, definition];
+      const known = [...KINDS.map(passiveActor), RoleBinding, ResourceQuota, definition];
       const own = { definitions: known, hostedKind: definition.kind.plural, sharedRule: garbageCollection() };
       hosts.unshift(await Host.start({ ...shared, ...own, view: view ?? hosts[0]?.view }, opened));
     }

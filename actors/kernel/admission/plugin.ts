@@ -4,6 +4,7 @@ import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import type { Notes } from '../events/notes.ts';
 import type { Router } from '../sharding/router.ts';
 import type { View } from '../store/view.ts';
 
@@ -14,6 +15,8 @@ export interface AdmissionHost {
   readonly world: World;
   readonly view: View;
   readonly bucket: Bucket;
+  /** Records Kubernetes Events. */
+  readonly notes: Notes;
   /** Do not ask the actor that is being written: its mailbox waits for the plugin. */
   readonly router: Router;
 }

@@ -1,4 +1,5 @@
-import { describeNamespace, describeObject } from '../../../cli/describe/generic.ts';
+import { describeObject } from '../../../cli/describe/generic.ts';
+import { describeNamespace } from '../../../cli/describe/namespace.ts';
 import { describeNode } from '../../../cli/describe/node.ts';
 import { Page } from '../../../cli/describe/page.ts';
 import { describePod } from '../../../cli/describe/pod.ts';
@@ -255,13 +256,27 @@ test('a kind without a description of its own', () => {
 
 test('a namespace', () => {
   const given = page();
-  describeNamespace(given, {
-    apiVersion: 'v1',
-    kind: 'Namespace',
-    metadata: { name: 'lab', labels: { a: 'b' } },
-  });
+  describeNamespace(
+    given,
+    {
+      apiVersion: 'v1',
+      kind: 'Namespace',
+      metadata: { name: 'lab', labels: { a: 'b' } },
+    },
+    [],
+    [],
+  );
   expect(given.toString()).toBe(
     'Name:         lab\nLabels:       a=b\nAnnotations:  <none>\nStatus:       Active\n\n' +
       'No resource quota.\n\nNo LimitRange resource.\n',
   );
+});
+
+test('a namespace with a quota and a limit range', () => {
+  const given = page();
+  const object = (kind: string) => ({ apiVersion: 'v1', kind, metadata: { name: 'lab' } });
+  const quota = { ...object('ResourceQuota'), status: { hard: { pods: '5' }, used: { pods: '2' } } };
+  const range = { ...object('LimitRange'), spec: { limits: [{ type: 'Pod', max: { cpu: '1' } }] } };
+  describeNamespace(given, object('Namespace'), [quota], [range]);
+  expect(given.toString()).toMatch(/Resource Quotas.*pods +2 +5.*Resource Limits.*Pod +cpu +- +1 +-/s);
 });

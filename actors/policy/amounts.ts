@@ -1,0 +1,44 @@
+// Exact arithmetic on lists of resource quantities. Results keep the units of their inputs, as users expect to read.
+import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
+import { addQuantities, compareQuantities } from '../../schemas/quantity.ts';
+import { isSidecar } from '../pod/amounts.ts';
+
+export type Amounts = Readonly<Record<string, string>>;
+
+function combine(lists: readonly (Amounts | undefined)[], join: (a: string, b: string) => string): Amounts {
+  const result: Record<string, string> = {};
+  for (const list of lists) {
+    for (const name in list)
+      result[name] = Object.hasOwn(result, name) ? join(result[name]!, list[name]!) : list[name]!;
+  }
+  return result;
+}
+
+export function sum(lists: readonly (Amounts | undefined)[]): Amounts {
+  return combine(lists, addQuantities);
+}
+
+export function largest(lists: readonly (Amounts | undefined)[]): Amounts {
+  return combine(lists, (a, b) => (compareQuantities(a, b) < 0 ? b : a));
+}
+
+/** The amounts by which `after` exceeds `before`. */
+export function increase(before: Amounts, after: Amounts): Amounts {
+  return Object.fromEntries(
+    Object.entries(after)
+      .filter(([name, amount]) => compareQuantities(amount, before[name] ?? '0') > 0)
+      .map(([name, amount]) => [name, addQuantities(amount, `-${before[name] ?? 0}`)]),
+  );
+}
+
+/** A pod's peak: each init container runs beside the sidecars before it. Pod-level resources take precedence. */
+export function podTotal(spec: PodSpec, list: 'requests' | 'limits'): Amounts {
+  let sidecars: Amounts = {};
+  const phases = (spec.initContainers ?? []).map((container) => {
+    const phase = sum([sidecars, container.resources?.[list]]);
+    if (isSidecar(container)) sidecars = phase;
+    return phase;
+  });
+  const running = sum([...spec.containers.map(({ resources }) => resources?.[list]), sidecars]);
+  return { ...spec.resources?.limits, ...largest([running, ...phases]), ...spec.resources?.[list] };
+}

@@ -1,0 +1,131 @@
+// The LimitRange kind. At admission it gives containers default resources and checks pods and claims against bounds.
+import { type LimitRangeItem, limitRangeKind, type LimitRange as Stored } from '../../schemas/limit-range.ts';
+import type { Container } from '../../schemas/pod/container.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { compareQuantities, nanosOf } from '../../schemas/quantity.ts';
+import { sameJson } from '../../schemas/same-json.ts';
+import type { VolumeClaim } from '../../schemas/volume/claim.ts';
+import { forbidden } from '../kernel/admission/objects.ts';
+import type { AdmissionHost, AdmissionRequest } from '../kernel/admission/plugin.ts';
+import { defineKind } from '../kernel/registry/define-kind.ts';
+import { passiveMachine } from '../kernel/registry/passive.ts';
+import { type Amounts, podTotal } from './amounts.ts';
+import { sortedEntriesIn } from './namespaced.ts';
+
+const ANNOTATION = 'kubernetes.io/limit-ranger';
+
+interface Resources {
+  readonly requests?: Amounts;
+  readonly limits?: Amounts;
+}
+
+export const LimitRange = defineKind({
+  schema: limitRangeKind,
+  machine: passiveMachine,
+  plugins: [
+    { name: 'LimitRanger', kinds: ['pods'], operations: ['CREATE'], mutate: setDefaults, validate: checkPod },
+    {
+      name: 'LimitRangerResize',
+      kinds: ['pods'],
+      operations: ['UPDATE'],
+      validate: (request, host) => (request.subresource === 'resize' ? checkPod(request, host) : undefined),
+    },
+    { name: 'LimitRangerClaims', kinds: ['persistentvolumeclaims'], validate: checkClaim },
+  ],
+});
+
+function itemsFor({ id }: AdmissionRequest, { view }: AdmissionHost): LimitRangeItem[] {
+  return sortedEntriesIn(view, 'limitranges', id.namespace).flatMap(
+    ({ record }) => (record.object as Stored).spec?.limits ?? [],
+  );
+}
+
+function setDefaults(request: AdmissionRequest<Pod>, host: AdmissionHost): void {
+  const { metadata, spec } = request.object;
+  const changes: string[] = [];
+  for (const item of itemsFor(request, host)) {
+    if (item.type !== 'Container') continue;
+    for (const one of spec!.containers) changes.push(...fill(one, item, 'container'));
+    for (const one of spec!.initContainers ?? []) changes.push(...fill(one, item, 'init container'));
+  }
+  if (changes.length === 0) return;
+  metadata.annotations = {
+    ...metadata.annotations,
+    [ANNOTATION]: `LimitRanger plugin set: ${changes.join('; ')}`,
+  };
+}
+
+/** Returns what it has set, for the annotation. */
+function fill(container: Container, item: LimitRangeItem, noun: string): string[] {
+  return (['request', 'limit'] as const).flatMap((word) => {
+    const defaults = (word === 'limit' ? item.default : item.defaultRequest) ?? {};
+    const given = container.resources?.[`${word}s`];
+    const missing = Object.keys(defaults).filter((name) => given?.[name] === undefined);
+    if (missing.length === 0) return [];
+    container.resources = { ...container.resources, [`${word}s`]: { ...defaults, ...given } };
+    return `${missing.sort().join(', ')} ${word} for ${noun} ${container.name}`;
+  });
+}
+
+function checkPod(request: AdmissionRequest<Pod>, host: AdmissionHost): void {
+  const spec = request.object.spec!;
+  check(request, host, (item) => {
+    if (item.type === 'Pod')
+      return violations(item, { requests: podTotal(spec, 'requests'), limits: podTotal(spec, 'limits') });
+    if (item.type !== 'Container') return [];
+    return [...spec.containers, ...(spec.initContainers ?? [])].flatMap((one) =>
+      violations(item, one.resources ?? {}),
+    );
+  });
+}
+
+function checkClaim(request: AdmissionRequest<VolumeClaim>, host: AdmissionHost): void {
+  const requests = request.object.spec?.resources?.requests;
+  if (sameJson(requests, request.oldObject?.spec?.resources?.requests)) return;
+  check(request, host, ({ type, min, max }) =>
+    type === 'PersistentVolumeClaim' ? violations({ type, min, max }, { requests }, 'request') : [],
+  );
+}
+
+function check(
+  request: AdmissionRequest,
+  host: AdmissionHost,
+  find: (item: LimitRangeItem) => string[],
+): void {
+  const found = itemsFor(request, host).flatMap(find);
+  if (found.length === 0) return;
+  const distinct = [...new Set(found)];
+  throw forbidden(request.id, distinct.length === 1 ? found[0]! : `[${distinct.join(', ')}]`);
+}
+
+/** `capped` is the amount that must be set when there is a maximum. */
+function violations(
+  item: LimitRangeItem,
+  resources: Resources,
+  capped: 'request' | 'limit' = 'limit',
+): string[] {
+  const bounds = (word: string, all: Amounts = {}, needed: typeof capped, sign: number) =>
+    Object.entries(all).flatMap(([name, bound]) => {
+      const rule = `${word} ${name} usage per ${item.type} is ${bound}`;
+      const amounts = { request: resources.requests?.[name], limit: resources.limits?.[name] };
+      if (amounts[needed] === undefined) return `${rule}.  No ${needed} is specified`;
+      const outside = ([needed, 'request', 'limit'] as const).find(
+        (one) => compareQuantities(amounts[one] ?? bound, bound) === sign,
+      );
+      return outside ? `${rule}, but ${outside} is ${amounts[outside]}` : [];
+    });
+  const ratios = Object.entries(item.maxLimitRequestRatio ?? {}).flatMap(([name, most]) => {
+    const rule = `${name} max limit to request ratio per ${item.type} is ${most}, but`;
+    const request = nanosOf(resources.requests?.[name] ?? '0');
+    const limit = nanosOf(resources.limits?.[name] ?? '0');
+    if (request === 0n) return `${rule} no request is specified or request is 0`;
+    if (limit === 0n) return `${rule} no limit is specified or limit is 0`;
+    if (limit * nanosOf('1') <= request * nanosOf(most)) return [];
+    return `${rule} provided ratio is ${(Number(limit) / Number(request)).toFixed(6)}`;
+  });
+  return [
+    ...bounds('minimum', item.min, 'request', -1),
+    ...bounds('maximum', item.max, capped, 1),
+    ...ratios,
+  ];
+}

@@ -1,0 +1,22 @@
+// The ResourceQuota kind.
+import { resourceQuotaKind } from '../../../schemas/resource-quota.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { stateOf } from '../../kernel/store/record.ts';
+import { QUOTA_ADMISSION } from './admission.ts';
+import { QuotaEvent, QuotaReserve } from './events.ts';
+import { answerTo, type QuotaContext, totalOf } from './ledger.ts';
+import { quotaMachine } from './machine.ts';
+import { LIMITED_OBJECTS, observeUsage } from './observe.ts';
+
+export const ResourceQuota = defineKind({
+  schema: resourceQuotaKind,
+  machine: quotaMachine,
+  events: QuotaEvent,
+  watches: [LIMITED_OBJECTS],
+  observe: observeUsage,
+  plugins: QUOTA_ADMISSION,
+  status: ({ context: { object, count, reservations } }) =>
+    count && object.spec?.hard ? { hard: object.spec.hard, used: totalOf(count, reservations) } : {},
+  answer: (event, record) =>
+    QuotaReserve.is(event) ? answerTo(event, stateOf(record).context as QuotaContext) : undefined,
+});

@@ -1,0 +1,154 @@
+// Quota admission: before a write is committed, it reserves its additional usage with each quota of the namespace.
+import { idOfKey, keyOf } from '../../../messaging/identity.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { Pod } from '../../../schemas/pod/kind.ts';
+import type { ResourceQuota } from '../../../schemas/resource-quota.ts';
+import { forbidden } from '../../kernel/admission/objects.ts';
+import type { AdmissionHost, AdmissionPlugin, AdmissionRequest } from '../../kernel/admission/plugin.ts';
+import { backOff } from '../../kernel/limits.ts';
+import { type Amounts, increase } from '../amounts.ts';
+import { sortedEntriesIn } from '../namespaced.ts';
+import type { QuotaReserve, ReserveAnswer } from './events.ts';
+import { excessOf } from './ledger.ts';
+import { chargeOf, isInScope, kindsLimitedBy, QUOTAS, storedUsage, usageOf } from './usage.ts';
+
+/** How long a write waits for quotas that are busy, and for the outcome of writes that hold the remaining units. */
+const BUSY_MS = 10_000;
+const CONTENDED_MS = 2_000;
+const FIRST_RETRY_MS = 5;
+const MOST_RETRY_MS = 250;
+const SENDER = { from: 'host' };
+
+interface Charge {
+  readonly key: string;
+  readonly quota: ResourceQuota;
+  readonly amounts: Amounts;
+}
+
+export const QUOTA_ADMISSION: readonly AdmissionPlugin[] = [
+  {
+    name: 'ResourceQuota',
+    reserve(request, host) {
+      if (chargesOf(request, host).length === 0) return undefined;
+      return request.dryRun ? checkStored(request, host) : reserve(request, host);
+    },
+  },
+  {
+    // Rejects a Service before its address and node ports are allocated.
+    name: 'ResourceQuotaServices',
+    kinds: ['services'],
+    validate: (request, host) =>
+      chargesOf(request, host).length > 0 ? checkStored(request, host) : undefined,
+  },
+];
+
+/** Throws FORBIDDEN for a new pod that lacks requests or limits that a quota needs. */
+function chargesOf(
+  { id, object, oldObject, subresource }: AdmissionRequest,
+  { view, world }: AdmissionHost,
+): Charge[] {
+  if (view.count(QUOTAS) === 0 || subresource === 'status') return [];
+  const nowMs = world.clock.now();
+  return sortedEntriesIn(view, QUOTAS, id.namespace).flatMap((entry) => {
+    const quota = entry.record.object as ResourceQuota;
+    // The view may still show a deleted quota of the name that is being created.
+    if (entry.key === keyOf(id)) return [];
+    if (!kindsLimitedBy(entry).has(id.plural) || quota.metadata.deletionTimestamp) return [];
+    const [spec, usage] = [quota.spec!, usageOf(id.plural, object)];
+    const missing =
+      id.plural === 'pods' && !oldObject && isInScope(usage, spec) && unspecified(object, quota);
+    if (missing) throw forbidden(id, `failed quota: ${quota.metadata.name}: must specify ${missing}`);
+    const before = oldObject ? chargeOf(usageOf(id.plural, oldObject), spec, nowMs) : {};
+    const amounts = increase(before, chargeOf(usage, spec, nowMs));
+    return Object.keys(amounts).length > 0 ? { key: entry.key, quota, amounts } : [];
+  });
+}
+
+function unspecified({ spec }: Pod, quota: ResourceQuota): string {
+  const containers = [...spec!.containers, ...(spec!.initContainers ?? [])];
+  return Object.keys(quota.spec!.hard!)
+    .sort()
+    .flatMap((name) => {
+      const resource = /^(?:requests\.|limits\.)?(cpu|memory)$/.exec(name)?.[1];
+      const list = name.startsWith('limits.') ? 'limits' : 'requests';
+      if (!resource || spec!.resources?.[list]?.[resource] || spec!.resources?.limits?.[resource]) return [];
+      const names = containers
+        .filter(({ resources }) => !resources?.[list]?.[resource])
+        .map((one) => one.name);
+      return names.length > 0 ? `${name} for: ${names.sort().join(',')}` : [];
+    })
+    .join('; ');
+}
+
+/** Rejects a write for which the objects that are stored now leave no room. */
+async function checkStored(request: AdmissionRequest, host: AdmissionHost): Promise<void> {
+  const { view, bucket, world } = host;
+  await view.reach(await bucket.lastRevision());
+  for (const { quota, amounts } of chargesOf(request, host)) {
+    const exceeded = excessOf(quota, storedUsage(view, quota, world.clock.now()).used, amounts);
+    if (exceeded) throw forbidden(request.id, exceeded);
+  }
+}
+
+async function reserve(request: AdmissionRequest, host: AdmissionHost): Promise<void> {
+  const { clock, random } = host.world;
+  const token = random.token(12);
+  const granted = new Set<string>();
+  const asked = new Set<string>();
+  const release = () => {
+    for (const key of asked) {
+      // A reservation that is not released expires.
+      host.router.ask(idOfKey(key), { type: 'quota.release', tokens: [token] }, SENDER).catch(() => {});
+    }
+  };
+  const since = clock.monotonic();
+  const next = () => chargesOf(request, host).find(({ key }) => !granted.has(key));
+  try {
+    // All writes take quotas in the same order, so they cannot block each other.
+    for (let charge = next(), refusals = 0; charge; charge = next()) {
+      asked.add(charge.key);
+      const { granted: isGranted, exceeded } = await ask(charge, token, request, host);
+      const waitedMs = clock.monotonic() - since;
+      if (waitedMs >= BUSY_MS) {
+        throw new TroupeError('UNAVAILABLE', `status unknown for quota: ${charge.quota.metadata.name}`);
+      }
+      if (isGranted) {
+        granted.add(charge.key);
+        continue;
+      }
+      asked.delete(charge.key);
+      // The quota may not have counted a deletion yet, and the writes that it has granted may still fail.
+      if (exceeded) await checkStored(request, host);
+      if (exceeded && waitedMs >= CONTENDED_MS) throw forbidden(request.id, exceeded);
+      await clock.sleep(backOff(refusals++, FIRST_RETRY_MS, MOST_RETRY_MS));
+    }
+  } catch (error) {
+    release();
+    throw error;
+  }
+  request.afterCommit((result) => result !== 'unsure' && release());
+}
+
+async function ask(
+  { key, quota, amounts }: Charge,
+  token: string,
+  { id, revision: replaces = 0, requestId }: AdmissionRequest,
+  { router }: AdmissionHost,
+): Promise<ReserveAnswer> {
+  const generation = quota.metadata.generation!;
+  const event: QuotaReserve = {
+    type: 'quota.reserve',
+    token,
+    generation,
+    key: keyOf(id),
+    replaces,
+    requestId,
+    amounts,
+  };
+  try {
+    return (await router.ask(idOfKey(key), event, { ...SENDER, withinMs: BUSY_MS })).value as ReserveAnswer;
+  } catch (error) {
+    if (hasCode(error, 'NOT_FOUND', 'TOO_MANY_REQUESTS')) return { granted: false };
+    throw error;
+  }
+}

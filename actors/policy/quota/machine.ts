@@ -1,0 +1,43 @@
+// The decisions of a ResourceQuota: it grants reservations that fit, and replaces them with counts.
+import { assign, setup } from 'xstate';
+import { machineTypes } from '../../kernel/registry/machine-types.ts';
+import type { QuotaEvent } from './events.ts';
+import { answerTo, type QuotaContext } from './ledger.ts';
+
+export const quotaMachine = setup({ types: machineTypes<QuotaContext, QuotaEvent>() }).createMachine({
+  id: 'resourcequota',
+  context: ({ input }) => ({ ...input, reservations: [] }),
+  initial: 'enforcing',
+  states: {
+    enforcing: {
+      tags: 'settled',
+      on: {
+        'quota.reserve': {
+          guard: ({ context, event }) =>
+            context.reservations.every(({ token }) => token !== event.token) &&
+            answerTo(event, context).granted,
+          actions: assign(({ context, event: { token, key, replaces, requestId, amounts, at } }) => ({
+            reservations: [...context.reservations, { token, key, replaces, requestId, amounts, at }],
+          })),
+        },
+        'quota.release': {
+          guard: ({ context, event }) =>
+            context.reservations.some(({ token, isReleased }) => !isReleased && event.tokens.includes(token)),
+          actions: assign(({ context, event }) => ({
+            reservations: context.reservations.map((one) =>
+              event.tokens.includes(one.token) ? { ...one, isReleased: true } : one,
+            ),
+          })),
+        },
+        'quota.counted': {
+          actions: assign(({ context, event: { count, settled } }) => ({
+            count,
+            reservations: context.reservations.filter(({ token }) => !settled.includes(token)),
+          })),
+        },
+        'object.deleted': 'gone',
+      },
+    },
+    gone: { type: 'final' },
+  },
+});

@@ -1,0 +1,59 @@
+// Counts the objects that a ResourceQuota limits, and finds the reservations that the count makes obsolete.
+import { idOfKey, keyOf } from '../../../messaging/identity.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
+import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
+import type { SourceWatch } from '../../kernel/dispatch/watch.ts';
+import { entriesIn } from '../namespaced.ts';
+import type { QuotaEvent } from './events.ts';
+import type { QuotaContext, Reservation } from './ledger.ts';
+import { kindsLimitedBy, QUOTAS, storedUsage, usageIn } from './usage.ts';
+
+/** The reservation of a host that crashed expires. This is far longer than a paused host keeps its leases. */
+const RESERVATION_MS = 60_000;
+
+/** A quota can limit any kind, including custom ones. */
+export const LIMITED_OBJECTS: SourceWatch = {
+  source: ({ view }, notify) =>
+    view.onChange(({ key, now, before }) => {
+      if (view.count(QUOTAS) === 0) return;
+      const { plural, namespace } = idOfKey(key);
+      const quotas = entriesIn(view, QUOTAS, namespace).filter((quota) => kindsLimitedBy(quota).has(plural));
+      if (quotas.length === 0 || sameJson(now && usageIn(now), before && usageIn(before))) return;
+      for (const quota of quotas) notify(quota.key);
+    }),
+};
+
+export function observeUsage({
+  self,
+  context,
+  view,
+  nowMs,
+  requeueIn,
+}: ObserveScope<QuotaContext>): QuotaEvent | undefined {
+  const { object, count, reservations } = context;
+  const seen = view.get(keyOf(self))!.record.actor.context as Partial<QuotaContext>;
+  // The previous owner's view may have been ahead. This one has caught up when it shows the stored count.
+  if (count && view.revision < count.revision && !sameJson(seen.count, count)) return undefined;
+
+  const open = reservations.filter(({ isReleased }) => !isReleased);
+  const expired = open.filter(({ at }) => Math.abs(nowMs - at) >= RESERVATION_MS);
+  if (expired.length > 0) return { type: 'quota.release', tokens: expired.map(({ token }) => token) };
+  for (const { at } of open) requeueIn(at + RESERVATION_MS - nowMs);
+
+  // A release is stored after its write, so a view that shows the release also shows the write.
+  const released = new Set(
+    seen.reservations?.filter(({ isReleased }) => isReleased).map(({ token }) => token),
+  );
+  const isSettled = ({ token, key, replaces, requestId }: Reservation) => {
+    if (released.has(token)) return true;
+    const entry = view.get(key);
+    return entry && (replaces > 0 ? entry.revision > replaces : entry.record.actor.createdBy === requestId);
+  };
+  const settled = reservations.filter(isSettled).map(({ token }) => token);
+  const { used, changesAt } = storedUsage(view, object, nowMs);
+  if (Number.isFinite(changesAt)) requeueIn(changesAt - nowMs);
+  const generation = object.metadata.generation!;
+  if (settled.length === 0 && count?.generation === generation && sameJson(count.used, used))
+    return undefined;
+  return { type: 'quota.counted', count: { generation, revision: view.revision, used }, settled };
+}

@@ -1,0 +1,28 @@
+// The HorizontalPodAutoscaler kind. It reads its metrics periodically, and at once when its spec changes.
+import { autoscalerKind } from '../../../schemas/autoscaler/kind.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { measure, rescale, SERVED_KINDS } from './effects.ts';
+import { AutoscalerEvent } from './events.ts';
+import { autoscalerMachine } from './machine.ts';
+
+const PERIOD_MS = 15_000;
+/** At zero replicas, the period is how long the first message waits. */
+const IDLE_PERIOD_MS = 2_000;
+
+export const HorizontalPodAutoscaler = defineKind({
+  schema: autoscalerKind,
+  machine: autoscalerMachine,
+  events: AutoscalerEvent,
+  watches: [SERVED_KINDS],
+  observe({ context: { object, status, readAt }, nowMs, requeueIn }) {
+    const periodMs =
+      object.spec!.minReplicas === 0 && status.desiredReplicas === 0 ? IDLE_PERIOD_MS : PERIOD_MS;
+    // The last reading is in the future if the clock was set back.
+    const leftMs = periodMs - Math.abs(nowMs - readAt);
+    const isDue = leftMs <= 0 || status.observedGeneration !== object.metadata.generation;
+    requeueIn(isDue ? periodMs : leftMs);
+    return isDue ? { type: 'metrics.due' } : undefined;
+  },
+  effects: { measure, rescale },
+  status: ({ context }) => context.status,
+});

@@ -1,0 +1,83 @@
+// Reads an autoscaler's metrics: resource usage from the nodes of the target's pods, and backlogs from JetStream.
+import { type AutoscalerSpec, type MetricSpec, SOURCE_FIELDS } from '../../../schemas/autoscaler/spec.ts';
+import { orThrow } from '../../../schemas/or-throw.ts';
+import type { Pod } from '../../../schemas/pod/kind.ts';
+import { matches, parseSelector } from '../../../schemas/selector.ts';
+import { NodeUse } from '../../../schemas/usage.ts';
+import { summarize } from '../../kernel/dispatch/view-index.ts';
+import type { EffectScope } from '../../kernel/registry/definition.ts';
+import { entriesIn } from '../../policy/namespaced.ts';
+import { readBacklog } from './backlog.ts';
+import type { Failure, Proposal } from './events.ts';
+import { estimateExternal, estimateResource, type Sample, type Workload } from './replicas.ts';
+
+const NODE_MS = 5_000;
+
+type Scope = Pick<EffectScope, 'view' | 'self' | 'world' | 'askNode'>;
+
+const labelsOf = summarize(({ record }) => record.object.metadata.labels);
+
+export async function readMetrics(
+  { metrics = [], behavior }: AutoscalerSpec,
+  { replicas, selector }: { readonly replicas: number; readonly selector?: string },
+  scope: Scope,
+): Promise<(Proposal | Failure)[]> {
+  const usesPods = metrics.some(({ type }) => type.endsWith('Resource'));
+  if (usesPods && !selector)
+    return [{ reason: 'InvalidSelector', message: "the HPA target's scale is missing a selector" }];
+  const pods = selector ? activePods(selector, scope) : [];
+  const workload = { replicas, pods, behavior, samples: await samplesOf(usesPods ? pods : [], scope) };
+  return Promise.all(
+    metrics.map((metric) =>
+      propose(metric, workload, scope).catch(({ message }: Error) => ({
+        reason: `FailedGet${metric.type}Metric`,
+        message: `failed to get ${descriptionOf(metric)}: ${message}`,
+      })),
+    ),
+  );
+}
+
+function activePods(text: string, { view, self }: Scope): Pod[] {
+  const selector = orThrow(parseSelector(text));
+  return entriesIn(view, 'pods', self.namespace)
+    .filter((entry) => matches(selector, labelsOf(entry)))
+    .map(({ record }) => record.object as Pod)
+    .filter(({ metadata, status }) => !metadata.deletionTimestamp && status?.phase !== 'Failed');
+}
+
+/** The pods of a node that does not answer have no sample. */
+async function samplesOf(pods: readonly Pod[], scope: Scope): Promise<Map<string, Sample>> {
+  const samples = new Map<string, Sample>();
+  const nodes = new Set(pods.flatMap(({ spec }) => spec?.nodeName ?? []));
+  await Promise.allSettled(
+    [...nodes].map(async (node) => {
+      const use = await scope.askNode(node, 'usage', {}, { withinMs: NODE_MS, isPatient: true });
+      if (!NodeUse.is(use)) return;
+      for (const { uid, containers } of use.pods)
+        samples.set(uid, { containers, since: use.at - use.windowMs });
+    }),
+  );
+  return samples;
+}
+
+async function propose(metric: MetricSpec, workload: Workload, { world }: Scope): Promise<Proposal> {
+  const { type, external } = metric;
+  const resource = metric.resource ?? metric.containerResource;
+  if (!resource && !external) throw new Error('custom metrics are not supported');
+  const { target, ...identity } = resource ?? external!;
+  const { replicas, current } = resource
+    ? estimateResource(resource, workload)
+    : estimateExternal(await readBacklog(world.bus, external!), target, workload);
+  return {
+    replicas,
+    description: descriptionOf(metric),
+    status: { type, [SOURCE_FIELDS[type]]: { ...identity, current } },
+  };
+}
+
+function descriptionOf({ type, resource, containerResource, external, pods, object }: MetricSpec): string {
+  const source = resource ?? containerResource;
+  if (!source) return `${type.toLowerCase()} metric ${(external ?? pods ?? object)!.metric.name}`;
+  const unit = source.target.averageUtilization ? ' utilization (percentage of request)' : '';
+  return `${source.name} ${containerResource ? 'container ' : ''}resource${unit}`;
+}

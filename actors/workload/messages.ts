@@ -1,0 +1,55 @@
+// The messages of workloads and autoscalers, for the generated reference.
+import type { MessageRow } from '../messages.ts';
+import { MetricsRead, TargetFailed, TargetScaled } from './autoscaler/events.ts';
+import { CronSeen, CronUnmade } from './cron/events.ts';
+import { DeploymentCollided, DeploymentSeen } from './deployment/events.ts';
+import { JobSeen, JobUnmade } from './job/events.ts';
+import { SetCounted, SetOrdered, SetUnmade } from './set/events.ts';
+import { PodsSeen, PodsUnmade } from './upkeep/events.ts';
+
+const toDeployment = 'troupe.<cluster>.mail.<shard>.deployments.<namespace>.<name>';
+const toSet = 'troupe.<cluster>.mail.<shard>.replicasets.<namespace>.<name>';
+const toDaemonSet = 'troupe.<cluster>.mail.<shard>.daemonsets.<namespace>.<name>';
+const toJob = 'troupe.<cluster>.mail.<shard>.jobs.<namespace>.<name>';
+const toStatefulSet = 'troupe.<cluster>.mail.<shard>.statefulsets.<namespace>.<name>';
+const toCronJob = 'troupe.<cluster>.mail.<shard>.cronjobs.<namespace>.<name>';
+const toAutoscaler = 'troupe.<cluster>.mail.<shard>.horizontalpodautoscalers.<namespace>.<name>';
+
+export const WORKLOAD_MAIL_MESSAGES: readonly MessageRow[] = [
+  { subject: toSet, from: 'its reconcile step', about: 'The owned pods.', body: SetCounted },
+  { subject: toSet, from: 'itself', about: 'Requested pods could not be created.', body: SetUnmade },
+  { subject: toSet, from: 'Deployment', about: 'Scale to this number of pods.', body: SetOrdered },
+  {
+    subject: toDeployment,
+    from: 'its reconcile step',
+    about: 'The owned ReplicaSets.',
+    body: DeploymentSeen,
+  },
+  {
+    subject: toDeployment,
+    from: 'itself',
+    about: 'The name of the next ReplicaSet is already taken.',
+    body: DeploymentCollided,
+  },
+  {
+    subject: toDaemonSet,
+    from: 'its reconcile step',
+    about: 'The nodes and the owned pods.',
+    body: PodsSeen,
+  },
+  { subject: toDaemonSet, from: 'itself', about: 'Requested pods could not be created.', body: PodsUnmade },
+  { subject: toJob, from: 'its reconcile step', about: 'The pods that the Job still tracks.', body: JobSeen },
+  { subject: toJob, from: 'itself', about: 'Requested pods could not be created.', body: JobUnmade },
+  { subject: toStatefulSet, from: 'its reconcile step', about: 'The owned pods.', body: PodsSeen },
+  { subject: toStatefulSet, from: 'itself', about: 'Requested pods could not be created.', body: PodsUnmade },
+  { subject: toCronJob, from: 'its reconcile step', about: 'The owned Jobs.', body: CronSeen },
+  { subject: toCronJob, from: 'itself', about: 'The requested Job could not be created.', body: CronUnmade },
+  { subject: toAutoscaler, from: 'itself', about: 'The replicas that each metric needs.', body: MetricsRead },
+  { subject: toAutoscaler, from: 'itself', about: 'The target was scaled.', body: TargetScaled },
+  {
+    subject: toAutoscaler,
+    from: 'itself',
+    about: 'The target could not be read or scaled.',
+    body: TargetFailed,
+  },
+];

@@ -1,0 +1,81 @@
+// A quota stays exact on several hosts, with crashes, lost writes and lagging views.
+import { seededRandom } from '../../../messaging/memory/index.ts';
+import { KernelWorld } from '../../support/kernel-world.ts';
+
+async function quotaOf(limit: number) {
+  const world = new KernelWorld();
+  const hosts = new Map<string, { crash(): void }>();
+  for (const name of ['h1', 'h2', 'h3']) hosts.set(name, await world.host(name));
+  const client = world.client();
+  const { clock, network } = world;
+  const [quotas, secrets] = [client.resource('resourcequotas'), client.resource('secrets')];
+  await clock.until(
+    quotas.create({ metadata: { name: 'team' }, spec: { hard: { secrets: String(limit) } } }),
+  );
+  await clock.advance(3_000);
+  const used = async () => Number((await clock.until(quotas.get('team'))).status?.used?.secrets);
+  const create = (name: string) => secrets.create({ metadata: { name } });
+  return { clock, network, hosts, secrets, used, create };
+}
+
+test.each([1, 2, 3, 4])(
+  'the stored objects never exceed it, and it fills up afterwards (seed %i)',
+  async (seed) => {
+    const { clock, network, hosts, secrets, used, create } = await quotaOf(5);
+    const random = seededRandom(seed);
+    const stored = new Set<string>();
+    let peak = 0;
+    const bucket = await clock.until(network.store('spec').bucket('troupe_spec'));
+    void (async () => {
+      for await (const event of bucket.watch({ filter: 'secrets.default.*' })) {
+        if (event.type === 'current') continue;
+        stored[event.entry.operation === 'put' ? 'add' : 'delete'](event.entry.key);
+        peak = Math.max(peak, stored.size);
+      }
+    })();
+    let untilCrash = 3 + random.below(30);
+    network.faults = {
+      onWatch: (client) =>
+        client !== 'spec' && random.below(10) === 0 ? { delayMs: random.below(300) } : 'ok',
+      onWrite(host, _bucket, key) {
+        if (!/^(secrets|resourcequotas)\./.test(key)) return 'ok';
+        if (--untilCrash === 0) clock.after(1, () => hosts.get(host)!.crash());
+        return (['loseRequest', 'loseReply'] as const)[random.below(40)] ?? { delayMs: random.below(50) };
+      },
+    };
+    const churn = async (name: string) => {
+      for (let round = 0; round < 4; round += 1) {
+        await create(name).catch(() => {});
+        await clock.sleep(random.below(500));
+        await secrets.delete(name).catch(() => {});
+      }
+    };
+    const names = Array.from({ length: 12 }, (_, i) => `s${i}`);
+    await clock.until(Promise.all(names.map(churn)));
+    network.faults = {};
+    await clock.advance(75_000);
+    expect(await used()).toBe(stored.size);
+    await clock.until(Promise.allSettled(names.map(create)));
+    await clock.advance(1_000);
+    expect([peak, stored.size, await used(), untilCrash <= 0]).toEqual([5, 5, 5, true]);
+  },
+);
+
+test('a create whose host crashes after reserving the last unit succeeds on another host', async () => {
+  const { clock, network, hosts, used, create } = await quotaOf(1);
+  network.faults = {
+    onWrite(host, _bucket, key) {
+      if (key !== 'secrets.default.a') return 'ok';
+      network.faults = { connected: (client) => client !== host };
+      clock.after(1, () => {
+        hosts.get(host)!.crash();
+        network.refresh();
+      });
+      return 'loseRequest';
+    },
+  };
+  await clock.until(create('a'));
+  await clock.advance(1_000);
+  expect(await used()).toBe(1);
+  await expect(clock.until(create('b'))).rejects.toThrow('exceeded quota');
+});
