@@ -3,7 +3,7 @@ import * as E from 'fp-ts/lib/Either.js';
 import { isMap, isScalar, isSeq, LineCounter, type Node } from 'yaml';
 import { type Cause, TroupeError } from './errors.ts';
 import { isPlainObject } from './shape.ts';
-import { syntaxError, syntaxTrees } from './yaml/syntax.ts';
+import { hintFor, syntaxError, syntaxTrees } from './yaml/syntax.ts';
 import { ValueReader } from './yaml/values.ts';
 
 export { toYaml } from './yaml/print.ts';
@@ -69,7 +69,10 @@ export function parseDocuments(text: string, file: string, options: ParseOptions
   try {
     for (const tree of syntaxTrees(text, lines)) {
       const problem = syntaxError(tree);
-      if (problem) throw fault(file, lines.linePos(problem.pos[0]).line, problem.message);
+      if (problem) {
+        const { line } = lines.linePos(problem.pos[0]);
+        throw fault(file, line, problem.message + hintFor(text.split(/\r\n?|\n/, line).at(-1)!));
+      }
       const value = reader.document(tree.contents);
       const lineOf = (path: string) => lineOfPath(tree.contents!, reader, segmentsOf(path), lines);
       if (value !== null) documents.push({ value, file, line: lineOf(''), lineOf });

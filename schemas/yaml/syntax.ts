@@ -81,6 +81,18 @@ export function syntaxError({ errors }: Document): YAMLError | undefined {
   return errors.find(({ message }) => !message.startsWith('Comments must be separated'));
 }
 
+const HINTS: readonly (readonly [RegExp, string])[] = [
+  [/^```/, 'remove the Markdown code fence'],
+  [/^\s*\/[/*]/, 'JSON has no comments, and YAML comments start with #'],
+  [/\u00a0/, 'the line has a no-break space (U+00A0)'],
+];
+
+/** The likely cause of a syntax error in a pasted line, to append to the message. */
+export function hintFor(line: string): string {
+  const hint = HINTS.find(([pattern]) => pattern.test(line));
+  return hint ? `; ${hint[1]}` : '';
+}
+
 /** Splits JSON objects that follow each other without `---`, as `jq` prints them. The last part is the rest. */
 function* splitJsonStream(text: string): Generator<string> {
   let start = 0;

@@ -144,3 +144,24 @@ test('a Helm release switches to server-side apply', async () => {
     metadata: { managedFields: [{ manager: 'helm', operation: 'Apply' }] },
   });
 });
+
+test('the switch to server-side apply keeps the fields that Troupe has set', async () => {
+  const pod = { restartPolicy: 'Never', containers: [{ name: 'main', image: 'nginx' }] };
+  const metadata = { name: 'filled' };
+  const objects = [
+    { apiVersion: 'v1', kind: 'Pod', metadata, spec: pod },
+    { apiVersion: 'v1', kind: 'Service', metadata, spec: { type: 'NodePort', ports: [{ port: 80 }] } },
+    {
+      apiVersion: 'batch/v1',
+      kind: 'Job',
+      metadata,
+      spec: { template: { metadata: { creationTimestamp: null }, spec: pod } },
+    },
+  ];
+  const specs = () => Promise.all(objects.map(async ({ kind }) => (await cluster.get(kind, 'filled')).spec));
+  await run(kubectl, 'apply -f -', objects);
+  await cluster.pod('filled').until(({ status }) => status?.phase === 'Running');
+  const before = await specs();
+  await run(kubectl, 'apply --server-side -f -', [...objects, ...objects]);
+  expect(await specs()).toEqual(before);
+});

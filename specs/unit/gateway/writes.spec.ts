@@ -167,3 +167,28 @@ test('the CPU and memory of a pod can be resized until it has a node', async () 
   await running('huge');
   expect((await resize({ cpu: '200m' })).message).toContain('assigned to a node cannot be resized');
 });
+
+test('a controller applies the status of a custom resource', async () => {
+  const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unknown-fields': true } };
+  const versions = [{ name: 'v1', served: true, storage: true, subresources: { status: {} }, schema }];
+  const spec = {
+    group: 'example.com',
+    scope: 'Cluster',
+    names: { kind: 'Gadget', plural: 'gadgets' },
+    versions,
+  };
+  await gateway.cluster.create(
+    object('CustomResourceDefinition', 'gadgets.example.com', {
+      apiVersion: 'apiextensions.k8s.io/v1',
+      spec,
+    }),
+  );
+  const path = '/apis/example.com/v1/gadgets/a';
+  const gadget = (rest: object) => object('Gadget', 'a', { apiVersion: 'example.com/v1', ...rest });
+  expect((await apply(`${path}/status?fieldManager=one`, gadget({ status: { a: 1 } }))).code).toBe(404);
+  await gateway.cluster.create(gadget({ spec: { size: 1 } }));
+  await apply(`${path}/status?fieldManager=one`, gadget({ status: { a: 1, b: 1 } }));
+  await apply(`${path}/status?fieldManager=two`, gadget({ status: { c: 1 } }));
+  const last = await apply(`${path}/status?fieldManager=one`, gadget({ status: { a: 2 } }));
+  expect([last.spec, last.status, last.metadata.generation]).toEqual([{ size: 1 }, { a: 2, c: 1 }, 1]);
+});

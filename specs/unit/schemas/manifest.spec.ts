@@ -186,3 +186,11 @@ test.each([
 ])('names the encoding of bytes that it cannot read (%#)', (bytes, message) => {
   expect(() => decodeText(bytes, 'web.yaml')).toThrow(message);
 });
+
+test.each([
+  ['```yaml\na: 1\n```\n', 'Markdown code fence'],
+  ['// note\n{\n"a": 1}\n', 'JSON has no comments'],
+  ['a: 1\nb:\u00a02\nc: 3\n', 'no-break space'],
+])('names the mistake in pasted text (%#)', (text, hint) => {
+  expect(refusal(text)).toContain(hint);
+});

@@ -98,8 +98,8 @@ function together(old: readonly Part[], given: readonly Part[]): Part[] {
 }
 
 /**
- * The value without the released paths. A released list or map keeps the entries that Troupe added, and goes only when
- * it is empty. A released struct goes with its defaults, unless `keepsStructs` is set.
+ * The value without the released paths. A released list, map or `metadata` keeps what Troupe added, and goes only when
+ * it is empty. Any other struct goes with its defaults, unless `keepsStructs` is set.
  */
 export function without(
   value: unknown,
@@ -113,7 +113,8 @@ export function without(
   const kept = parts.flatMap((part) => {
     const at = under(path, part.name);
     const rest = without(part.value, part.about, isReleased, keepsStructs, at);
-    const goesWhole = part.isOwn || (!keepsStructs && part.about?.type === 'object');
+    const goesWhole =
+      part.isOwn || (!keepsStructs && part.about?.type === 'object' && part.name !== 'f:metadata');
     return isReleased(at) && (goesWhole || !partsOf(rest, part.about)?.length)
       ? []
       : [{ ...part, value: rest }];
