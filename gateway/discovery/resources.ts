@@ -1,7 +1,7 @@
 // What the API consists of: the kinds of the cluster, what beside them can be asked of them, and the reviews and
 // metrics that no object stands for. One table, from which every form of discovery is made.
 
-import { createHash } from 'node:crypto';
+import { sha256 } from '../../messaging/system/digest.ts';
 import { REVIEWS } from '../../schemas/access/reviews.ts';
 import { resourceOf } from '../../schemas/kind.ts';
 import type { Kind } from '../../schemas/kinds.ts';
@@ -102,5 +102,5 @@ function resourcesOf(served: Kind): Resource[] {
 /** The same value as in Kubernetes: a digest of the group, version and kind in which objects are stored. */
 function storageVersionHash({ apiVersion, kind }: Kind): string {
   const name = `${apiVersion.includes('/') ? '' : '/'}${apiVersion}/${kind}`;
-  return createHash('sha256').update(name).digest().toString('base64', 0, 8);
+  return Buffer.from(sha256(name), 'hex').toString('base64', 0, 8);
 }

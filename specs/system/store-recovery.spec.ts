@@ -184,6 +184,15 @@ describe.each([
     expect(after.records[0]!.revision).toBeGreaterThan(issued);
   });
 
+  test('a restore gives an unchanged object a new resourceVersion too', async () => {
+    const backup = await fill();
+    const key = 'pods.default.waiting';
+    const value = Buffer.from('{"object":{},"actor":{"objectRevision":1}}');
+    await restoreStore(store, { ...backup, records: [{ key, value, revision: 2 }, ...backup.records] });
+    const restored = (await read()).records.find((record) => record.key === key)!;
+    expect(Buffer.from(restored.value).toString()).toBe('{"object":{},"actor":{}}');
+  });
+
   test('the next start completes an interrupted restore and ends its server', async () => {
     const backup = await fill();
     await writeBackup(join(store.directory, 'pending.backup'), backup);

@@ -2,7 +2,7 @@
 import { fromToken } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { VerbContext } from './verbs.ts';
+import type { VerbContext } from './verb-context.ts';
 
 /** A request for an object that was here before under this name is not for this one. */
 export function checkUid(expected: string | undefined, { metadata }: KubeObject): void {

@@ -12,29 +12,14 @@ import { sameJson } from '../../../schemas/same-json.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { isTooDeep, MAX_DEPTH } from '../../../schemas/validate.ts';
 import { keepAdmitted } from '../registry/admission.ts';
-import type { ActorDefinition } from '../registry/definition.ts';
-import type { ActorState } from '../store/record.ts';
 import { applyDocument, withLastApplied } from './merge.ts';
 import { applyAsOwner, checkManager } from './ownership/apply.ts';
 import { isUnchanged, withManagedFields } from './ownership/managed-fields.ts';
 import { checkAndTrack } from './ownership/tracking.ts';
 import { checkRevision, checkUid } from './preconditions.ts';
 import type { Admitting } from './validation.ts';
+import type { VerbContext } from './verb-context.ts';
 import type { Verb, VerbRequest } from './verb-request.ts';
-
-export interface VerbContext {
-  readonly id: ActorId;
-  readonly definition: ActorDefinition;
-  /** The stored object and its revision; undefined when there is none. */
-  readonly current:
-    | { readonly object: KubeObject; readonly revision: number; readonly actor?: ActorState }
-    | undefined;
-  /** RFC 3339 with seconds, as Kubernetes writes times. */
-  readonly now: string;
-  /** Epoch milliseconds of `now`. */
-  readonly nowMs: number;
-  readonly uid: string;
-}
 
 export interface VerbOutcome {
   readonly object: KubeObject;

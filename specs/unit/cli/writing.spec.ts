@@ -187,6 +187,16 @@ describe('delete', () => {
   });
 });
 
+test.each(['apply', 'create'])('%s accepts an exported object, and warns of a repeated key', async (verb) => {
+  const text =
+    'apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a, name: b, uid: x, resourceVersion: "42"}\n';
+  expect(await rig.run(`${verb} -f a.yaml`, { files: { 'a.yaml': text } })).toEqual({
+    code: 0,
+    out: 'configmap/b created\n',
+    err: 'Warning: a.yaml:3: duplicate key "name"; the last value is used\n',
+  });
+});
+
 describe('patch', () => {
   test('changes what is named, says when nothing was to be changed', async () => {
     await rig.run('apply -f pod.yaml', { files });
@@ -197,6 +207,17 @@ describe('patch', () => {
     const yaml = { 'p.yaml': 'metadata:\n  labels:\n    tier: null\n' };
     const named = await rig.run('patch pod/nginx-pod --patch-file p.yaml -o yaml', { files: yaml });
     expect([named.code, named.out.includes('tier')]).toEqual([0, false]);
+  });
+
+  test('merges lists by key, and records its field manager', async () => {
+    await rig.run('apply -f pod.yaml', { files });
+    const { out } = await rig.run(
+      `patch pod nginx-pod -o json -p 'spec: {containers: [{name: nginx, image: new}]}'`,
+    );
+    expect(JSON.parse(out).spec.containers).toMatchObject([{ image: 'new', ports: [{ containerPort: 80 }] }]);
+    expect(out).not.toContain('managedFields');
+    const shown = await rig.run('get pod nginx-pod -o yaml --show-managed-fields');
+    expect(shown.out.match(/(?<=manager: ).*/g)).toEqual(['troupe-client-side-apply', 'troupe-patch']);
   });
 
   test('the status alone', async () => {
@@ -212,10 +233,7 @@ describe('patch', () => {
   test.each([
     ['patch pod a', 'error: must specify --patch or --patch-file containing the contents of the patch'],
     ['patch pod -p {}', 'error: resource(s) were provided, but no name was specified'],
-    [
-      'patch pod a -p []',
-      'error: unable to parse "[]": error parsing the patch: line 1: an object with apiVersion and kind was expected',
-    ],
+    ['patch pod a -p []', 'error: the patch must be one object'],
     ['patch pod a -p {} --type xml', 'error: --type must be one of [json merge strategic], not "xml"'],
     ['patch pod a -p {} --subresource x', 'error: invalid subresource value: "x". Must be one of [status]'],
     ['patch pod a -p {}', 'Error from server (NotFound): pods "a" not found'],
