@@ -107,8 +107,8 @@ export class Roster {
     const kept = worker.kept;
     const stopBy = this.node.clock.now() + graceSeconds * 1_000;
     if (kept.graceSeconds === undefined || stopBy < (kept.stopBy ?? Number.POSITIVE_INFINITY)) {
-      await this.keep(entry, { graceSeconds, stopBy, fence });
-      worker.stop(graceSeconds, stopBy);
+      // The pod terminates even if the write fails, because deleting pods is how a full disk is freed.
+      await this.keep(entry, { graceSeconds, stopBy, fence }).finally(() => worker.stop(graceSeconds, stopBy));
     }
     return { accepted: true, gone: worker.isGone };
   }
@@ -182,8 +182,10 @@ export class Roster {
   }
 
   private keep(entry: Entry, change: Partial<KeptPod>): Promise<void> {
-    entry.kept = entry.worker.keep(change);
-    return entry.kept;
+    const written = entry.worker.keep(change);
+    // Later requests wait for this write, but must not inherit its failure.
+    entry.kept = written.catch(() => {});
+    return written;
   }
 
   /** `isRemnant`: it was being removed, and its containers are gone already. */
