@@ -8,7 +8,6 @@ import { Brake } from '../cluster/brake.ts';
 import { BRAKE, type BrakeLimits } from '../cluster/zones.ts';
 import type { State } from '../kernel/activation/step.ts';
 import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
-import { stateOf } from '../kernel/store/record.ts';
 import { isContested } from './holder.ts';
 import type { NodeContext } from './machine.ts';
 
@@ -83,19 +82,19 @@ export class Liveness {
     // A host that stood still has not listened.
     if (now - this.checkedAt >= this.limits.silentMs / 2) this.nodes.clear();
     this.checkedAt = now;
-    this.due.clear();
+    if (this.due.size > 0) this.due.clear();
     for (const key of this.nodes.keys()) {
       if (this.host.view.get(key) === undefined) this.nodes.delete(key);
     }
     for (const seen of this.host.view.all('nodes')) {
-      const id = idOfKey(seen.key);
       const listening = this.nodes.get(seen.key);
       if (listening === undefined) {
         // Not heard since this host began to listen: its time starts now.
         this.nodes.set(seen.key, { sinceAt: now, isHeard: false });
         continue;
       }
-      if (this.host.owns(id) && this.heartbeatEvent(seen.key, stateOf(seen.record))) this.due.add(seen.key);
+      const state = seen.record.actor as unknown as State<NodeContext>;
+      if (this.heartbeatEvent(seen.key, state) && this.host.owns(idOfKey(seen.key))) this.due.add(seen.key);
     }
     for (const key of this.brake.due().keys()) this.due.add(key);
     for (const key of this.due) this.notify(key);

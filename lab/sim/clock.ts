@@ -11,6 +11,7 @@ export class ProcessClock implements Clock {
   skewMs = 0;
   private readonly timeline: Timeline;
   private held: (() => void)[] | undefined;
+  private readonly sleepers = new WeakMap<AbortSignal, Set<() => void>>();
   private ended = false;
   private live = 0;
 
@@ -38,36 +39,47 @@ export class ProcessClock implements Clock {
   after(ms: number, run: () => void): Timer {
     let open = true;
     this.live += 1;
-    const close = () => {
+    const cancel = (): void => {
       if (open) this.live -= 1;
       open = false;
+      timer.cancel();
     };
-    const timer = this.timeline.after(ms, () =>
-      this.whenAwake(() => {
-        if (!open) return;
-        close();
+    const fire = (): void => {
+      if (!open || this.ended) return;
+      if (this.held) this.held.push(fire);
+      else {
+        cancel();
         run();
-      }),
-    );
-    return {
-      cancel: () => {
-        timer.cancel();
-        close();
-      },
+      }
     };
+    const timer = this.timeline.after(ms, fire);
+    return { cancel };
   }
 
   sleep(ms: number, signal?: AbortSignal): Promise<void> {
     if (signal?.aborted) return Promise.resolve();
     return new Promise((resolve) => {
-      const done = () => {
+      const sleepers = signal && this.sleepersOf(signal);
+      const wake = (): void => {
         timer.cancel();
-        signal?.removeEventListener('abort', done);
+        sleepers?.delete(wake);
         resolve();
       };
-      const timer = this.after(ms, done);
-      signal?.addEventListener('abort', done);
+      const timer = this.after(ms, wake);
+      sleepers?.add(wake);
     });
+  }
+
+  /** One listener per signal, because adding and removing one costs more than the rest of a sleep. */
+  private sleepersOf(signal: AbortSignal): Set<() => void> {
+    if (!this.sleepers.has(signal)) {
+      const sleepers = new Set<() => void>();
+      this.sleepers.set(signal, sleepers);
+      signal.addEventListener('abort', () => {
+        for (const wake of sleepers) wake();
+      });
+    }
+    return this.sleepers.get(signal)!;
   }
 
   /** Runs now, or when the process goes on, or never when it has ended. */

@@ -160,12 +160,11 @@ export class MemoryNetwork {
       ? this.interests.matchOnce(subject)
       : this.interests.match(subject);
     if (!inbox && found.length === 0) return 0;
-    const copy = data.slice();
     let receivers = 0;
     let groups: Map<string, Interest[]> | undefined;
     const hand = (to: Interest) => {
       // Everybody gets bytes of their own.
-      const bytes = receivers === 0 ? copy : copy.slice();
+      const bytes = pooledCopy(data);
       receivers += 1;
       this.#dispatch(from, to, new MemoryMessage(this, to.client, subject, bytes, headers, reply));
     };
@@ -270,6 +269,14 @@ export class MemoryNetwork {
     const fields = { client: to.client.name, subject: message.subject, error };
     this.#trace.log('error', 'a message handler failed', fields);
   }
+}
+
+/** Small copies share Node's buffer pool, which is much cheaper than an allocation each. */
+function pooledCopy(data: Uint8Array): Uint8Array {
+  const { buffer, byteOffset, length } = Buffer.allocUnsafe(data.length);
+  const copy = new Uint8Array(buffer, byteOffset, length);
+  copy.set(data);
+  return copy;
 }
 
 /** A message on its way to one receiver. */

@@ -61,6 +61,10 @@ export class SubjectTree<T> {
   /** The same without remembering, for subjects that come only once. */
   matchOnce(subject: string): readonly T[] {
     if (this.#size === 0) return NONE;
+    const { children, rest } = this.#root;
+    const dot = subject.indexOf('.');
+    // Usually nobody subscribes to reply subjects.
+    if (dot > 0 && rest.size === 0 && !children.has('*') && !children.has(subject.slice(0, dot))) return NONE;
     const found: T[] = [];
     collect(this.#root, subject.split('.'), 0, found);
     return found.length === 0 ? NONE : found;

@@ -61,6 +61,7 @@ export class StoredVersions {
 
   /** Of these hosts, those that can read all that is stored; when none can, each does what it can. */
   able(hosts: readonly string[], readsOf: (host: string) => Readable | undefined): readonly string[] {
+    if (this.newest.size === 0) return hosts;
     const able = hosts.filter((host) =>
       [...this.newest].every(([plural, version]) => (readsOf(host)?.[plural] ?? 1) >= version),
     );

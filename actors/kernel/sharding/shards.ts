@@ -112,7 +112,7 @@ export class Shards {
         work.push(this.give(shard));
       }
     }
-    await Promise.all(work);
+    if (work.length > 0) await Promise.all(work);
   }
 
   /** Who should hold each shard; worked out anew when somebody comes or goes, not at each heartbeat. */

@@ -54,7 +54,7 @@ export class Compaction {
     for (const write of this.recent.splice(0)) if (write.revision === index.revision + 1) index.add(write);
     if (index.revision < revision) await this.scan();
     const urgent = this.olderThan(index.urgent, limits.secretHistoryMs);
-    await this.remove(urgent);
+    if (urgent.length > 0) await this.remove(urgent);
     index.urgent.splice(0, urgent.length);
     const removed = retention ? (await this.removeValues(retention)) + (await this.removeTombstones()) : 0;
     return urgent.length + removed > 0;

@@ -49,7 +49,7 @@ export class Compactor {
   private async run(): Promise<void> {
     const { clock, trace } = this.host.world;
     for (let failures = 0; !this.isStopped; ) {
-      this.pause = new AbortController();
+      if (this.pause.signal.aborted) this.pause = new AbortController();
       try {
         if (this.unsaved) await this.save(this.unsaved);
         const hasMore = await this.pass();

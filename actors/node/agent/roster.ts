@@ -108,7 +108,9 @@ export class Roster {
     const stopBy = this.node.clock.now() + graceSeconds * 1_000;
     if (kept.graceSeconds === undefined || stopBy < (kept.stopBy ?? Number.POSITIVE_INFINITY)) {
       // The pod terminates even if the write fails, because deleting pods is how a full disk is freed.
-      await this.keep(entry, { graceSeconds, stopBy, fence }).finally(() => worker.stop(graceSeconds, stopBy));
+      await this.keep(entry, { graceSeconds, stopBy, fence }).finally(() =>
+        worker.stop(graceSeconds, stopBy),
+      );
     }
     return { accepted: true, gone: worker.isGone };
   }

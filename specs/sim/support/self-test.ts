@@ -19,7 +19,11 @@ import { watchChecks } from './watch-checks.ts';
 
 const COMPLETIONS = 3;
 /** Short, so that lost nodes cause evictions within a run. */
-const IMPATIENT = { tolerations: [{ key: 'node.kubernetes.io/unreachable', operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 5 }] };
+const IMPATIENT = {
+  tolerations: [
+    { key: 'node.kubernetes.io/unreachable', operator: 'Exists', effect: 'NoExecute', tolerationSeconds: 5 },
+  ],
+};
 
 class CheckedWorld extends SimWorld {
   broken: string | undefined;
@@ -36,7 +40,10 @@ class CheckedWorld extends SimWorld {
   });
 
   override newProcess(name: string): SimProcess {
-    return super.newProcess(name, { log: (line) => this.history.say(line), onAcknowledged: (write) => this.invariants.acknowledged(write) });
+    return super.newProcess(name, {
+      log: (line) => this.history.say(line),
+      onAcknowledged: (write) => this.invariants.acknowledged(write),
+    });
   }
 
   protected override committed(entry: Entry, record: ActorRecord | undefined): void {
@@ -52,19 +59,50 @@ function drawWorkloads(random: Random): { objects: KubeObject[]; steps: object[]
     { type: 'rollout', object: name, image },
     { type: 'scale', object: name, replicas: random.below(4) },
   ];
-  const task = { template: template('task', {}, { restartPolicy: pick('Never', 'OnFailure'), ...IMPATIENT }) };
-  const job = object('batch/v1', 'Job', 'task', { ...task, completions: COMPLETIONS, parallelism: 2, completionMode: pick('Indexed', 'NonIndexed') });
-  const db = { replicas: 2, serviceName: 'db', podManagementPolicy: pick('OrderedReady', 'Parallel'), volumeClaimTemplates: [{ metadata: { name: 'data' }, spec: CLAIM }] };
+  const task = {
+    template: template('task', {}, { restartPolicy: pick('Never', 'OnFailure'), ...IMPATIENT }),
+  };
+  const job = object('batch/v1', 'Job', 'task', {
+    ...task,
+    completions: COMPLETIONS,
+    parallelism: 2,
+    completionMode: pick('Indexed', 'NonIndexed'),
+  });
+  const db = {
+    replicas: 2,
+    serviceName: 'db',
+    podManagementPolicy: pick('OrderedReady', 'Parallel'),
+    volumeClaimTemplates: [{ metadata: { name: 'data' }, spec: CLAIM }],
+  };
   const web = app('web', 2, PROBED, IMPATIENT);
-  const recreate = [{ type: 'delete', object: pick('deployment/web', 'service/web') }, { type: 'apply', objects: web }];
+  const recreate = [
+    { type: 'delete', object: pick('deployment/web', 'service/web') },
+    { type: 'apply', objects: web },
+  ];
   const order = object('example.dev/v1', 'Order', 'first', { cents: 1, payWithinSeconds: 40 });
   const all = [
-    { objects: [...web, budget('web', { maxUnavailable: 1 })], steps: [...changes('deployment/web', 'web:2'), { type: 'serial', steps: recreate }] },
-    { objects: [DISK, service('db'), workload('StatefulSet', 'db', db, MOUNTED, IMPATIENT)], steps: changes('statefulset/db', 'db:2') },
-    { objects: [workload('DaemonSet', 'logs', {}, {}, { initContainers: [{ name: 'init', image: 'init' }] })], steps: [{ type: 'rollout', object: 'daemonset/logs' }] },
+    {
+      objects: [...web, budget('web', { maxUnavailable: 1 })],
+      steps: [...changes('deployment/web', 'web:2'), { type: 'serial', steps: recreate }],
+    },
+    {
+      objects: [DISK, service('db'), workload('StatefulSet', 'db', db, MOUNTED, IMPATIENT)],
+      steps: changes('statefulset/db', 'db:2'),
+    },
+    {
+      objects: [workload('DaemonSet', 'logs', {}, {}, { initContainers: [{ name: 'init', image: 'init' }] })],
+      steps: [{ type: 'rollout', object: 'daemonset/logs' }],
+    },
     { objects: [], steps: [{ type: 'apply', objects: [job] }] },
     {
-      objects: [object('batch/v1', 'CronJob', 'tick', { schedule: '1,2 * * * *', concurrencyPolicy: pick('Allow', 'Forbid', 'Replace'), jobTemplate: { spec: task } }), order],
+      objects: [
+        object('batch/v1', 'CronJob', 'tick', {
+          schedule: '1,2 * * * *',
+          concurrencyPolicy: pick('Allow', 'Forbid', 'Replace'),
+          jobTemplate: { spec: task },
+        }),
+        order,
+      ],
       steps: [{ type: 'send', object: 'order/first', event: { type: 'pay', payment: 'card' } }],
     },
   ];
@@ -72,16 +110,37 @@ function drawWorkloads(random: Random): { objects: KubeObject[]; steps: object[]
 }
 
 function drawFaults(random: Random): object[] {
-  const lasting = (type: string, more: object = {}) => ({ type, duration: `${1 + Math.floor(65 * random.next() ** 2)}s`, ...more });
+  const lasting = (type: string, more: object = {}) => ({
+    type,
+    duration: `${1 + Math.floor(65 * random.next() ** 2)}s`,
+    ...more,
+  });
   const share = (type: string) => ({ type, percent: 1 + random.below(20), duration: '50s' });
   const anyMachine = () => ({ kind: random.next() < 0.5 ? 'Host' : 'Node' });
-  const busyPod = () => ({ target: { kind: 'Pod', state: ['placing', 'bound', 'stopping'][random.below(3)] } });
+  const busyPod = () => ({
+    target: { kind: 'Pod', state: ['placing', 'bound', 'stopping'][random.below(3)] },
+  });
   return [
-    ...['node-kill', 'node-pause', 'node-drain', 'agent-crash', 'host-crash', 'host-pause', 'host-restart'].map((type) => lasting(type)),
+    ...[
+      'node-kill',
+      'node-pause',
+      'node-drain',
+      'agent-crash',
+      'host-crash',
+      'host-pause',
+      'host-restart',
+    ].map((type) => lasting(type)),
     ...['probe-failure', 'pull-failure', 'store-outage'].map((type) => lasting(type)),
     ...['node-kill', 'agent-crash', 'host-crash'].map((type) => lasting(type, busyPod())),
     ...['both', 'in', 'out'].map((direction) => lasting('partition', { direction, target: anyMachine() })),
-    ...['message-loss', 'message-duplication', 'message-delay', 'message-reordering', 'write-ack-loss', 'watch-break'].map(share),
+    ...[
+      'message-loss',
+      'message-duplication',
+      'message-delay',
+      'message-reordering',
+      'write-ack-loss',
+      'watch-break',
+    ].map(share),
     ...['pod-kill', 'container-kill', 'store-restart'].map((type) => ({ type })),
     lasting('clock-skew', { target: anyMachine(), offset: random.next() < 0.5 ? '2m' : '-2m' }),
     lasting('disk-full', { target: anyMachine() }),
@@ -89,9 +148,19 @@ function drawFaults(random: Random): object[] {
 }
 
 const OUTCOMES = [
-  always('a Job counts each success once', (cluster) => (cluster.get('jobs', 'task')?.status?.succeeded ?? 0) <= COMPLETIONS),
-  eventually('every Job ends', (cluster) => cluster.list('jobs').every((job) => hasCondition(job, 'Complete') || hasCondition(job, 'Failed')), { within: '20m' }),
-  eventually('every Order ends', (cluster) => cluster.list(Order).every(({ status }) => status.phase === 'shipped' || status.phase === 'expired')),
+  always(
+    'a Job counts each success once',
+    (cluster) => (cluster.get('jobs', 'task')?.status?.succeeded ?? 0) <= COMPLETIONS,
+  ),
+  eventually(
+    'every Job ends',
+    (cluster) =>
+      cluster.list('jobs').every((job) => hasCondition(job, 'Complete') || hasCondition(job, 'Failed')),
+    { within: '20m' },
+  ),
+  eventually('every Order ends', (cluster) =>
+    cluster.list(Order).every(({ status }) => status.phase === 'shipped' || status.phase === 'expired'),
+  ),
 ];
 
 /** `failure` is undefined if the seed passed. */
@@ -102,7 +171,10 @@ export async function selfTest(seed: number): Promise<{ failure?: string; world:
   const scenario = parseScenario({
     cluster: { nodes: 2 + random.below(2), hosts: 1 + random.below(3) },
     duration: '75s',
-    images: [{ image: 'web', startTime: '3s', pullTime: '1s' }, { image: 'task', crashAfter: '1s', crashPercent: 15 }],
+    images: [
+      { image: 'web', startTime: '3s', pullTime: '1s' },
+      { image: 'task', crashAfter: '1s', crashPercent: 15 },
+    ],
     faults: [
       { type: 'random', count: 3 + random.below(6), steps: drawFaults(random) },
       { type: 'random', count: 2, steps: workloads.flatMap((one) => one.steps) },
@@ -119,7 +191,9 @@ export async function selfTest(seed: number): Promise<{ failure?: string; world:
       ...watchChecks(watcher, world.invariants, random.next() < 0.5 ? 'nodes' : 'endpointslices'),
       ...OUTCOMES,
     ];
-    const { violation, explanation } = await world.timeline.until(runScenario(world, { objects, scenario, seed, invariants }));
+    const { violation, explanation } = await world.timeline.until(
+      runScenario(world, { objects, scenario, seed, invariants }),
+    );
     return { failure: violation && explanation.join('\n'), world };
   } catch (error) {
     return { failure: (error as Error).stack, world };

@@ -7,7 +7,12 @@ import { hasCode } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Invariants } from './invariants.ts';
 
-export function watchChecks(client: Client, store: Invariants, plural: string, selector?: string): Invariant[] {
+export function watchChecks(
+  client: Client,
+  store: Invariants,
+  plural: string,
+  selector?: string,
+): Invariant[] {
   const cache = new Map<string, number>();
   let problem: string | undefined;
   const take = (type: string, object: KubeObject) => {
@@ -15,7 +20,8 @@ export function watchChecks(client: Client, store: Invariants, plural: string, s
     const known = cache.get(path);
     const isStored = store.log.get(revision)?.record?.object.metadata.uid === object.metadata.uid;
     const isNext = type === 'DELETED' || (isStored && revision > (known ?? 0));
-    if (!isNext || (type === 'ADDED') !== (known === undefined)) problem ??= `${type} ${path}@${revision} after ${known}`;
+    if (!isNext || (type === 'ADDED') !== (known === undefined))
+      problem ??= `${type} ${path}@${revision} after ${known}`;
     if (type === 'DELETED') cache.delete(path);
     else cache.set(path, revision);
   };
@@ -39,9 +45,13 @@ export function watchChecks(client: Client, store: Invariants, plural: string, s
     eventually(`${name} catches up`, (cluster) => {
       const stored = cluster.list(plural, { selector });
       // A commit that changes only the actor's state is no event, so revisions can differ.
-      const stale = stored.find((object) => !isDeepStrictEqual(store.log.get(cache.get(pathOf(object))!)?.record?.object, object));
+      const stale = stored.find(
+        (object) => !isDeepStrictEqual(store.log.get(cache.get(pathOf(object))!)?.record?.object, object),
+      );
       if (stale) return `${pathOf(stale)} is cached at ${cache.get(pathOf(stale))}`;
-      return stored.length === cache.size || `${cache.size} objects are cached, but ${stored.length} are stored`;
+      return (
+        stored.length === cache.size || `${cache.size} objects are cached, but ${stored.length} are stored`
+      );
     }),
   ];
 }

@@ -1,0 +1,41 @@
+// Shorthands for specs that run one seed of a small scenario.
+import {
+  parseScenario,
+  runSeed,
+  type ScenarioSpec,
+  type SeedOptions,
+  type SimResult,
+  type TraceEvent,
+} from '../../../lab/index.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+
+export function run(
+  objects: readonly KubeObject[],
+  spec: object,
+  options: Partial<SeedOptions> = {},
+): Promise<SimResult> {
+  const defaults = { cluster: { nodes: 2, hosts: 1 }, duration: '30s', invariants: [{ type: 'converges' }] };
+  return runSeed({
+    objects,
+    scenario: parseScenario({ ...defaults, ...spec } as ScenarioSpec),
+    seed: 1,
+    record: true,
+    ...options,
+  });
+}
+
+/** The events since the start of the fault phase. */
+export function eventsOf<Type extends TraceEvent['type']>({ recording }: SimResult, type: Type) {
+  return recording!.events.filter((event) => event.type === type && event.atMs >= 0) as Extract<
+    TraceEvent,
+    { type: Type }
+  >[];
+}
+
+/** In whole seconds. */
+export function downtimeOf({ timeline }: SimResult, name = 'web'): number {
+  const { spans } = timeline.services.find(({ service }) => service === `default/${name}`)!;
+  return Math.round(
+    spans.reduce((sum, span) => sum + (span.available ? 0 : span.endMs - span.startMs), 0) / 1_000,
+  );
+}
