@@ -18,6 +18,8 @@ export interface ChangeCause {
   readonly type: 'create' | 'update' | 'delete' | 'message' | 'timer' | 'quarantine' | 'unknown';
   /** The `Troupe-Id` of the request or message. */
   readonly id?: string;
+  /** The user who made the request. Unrestricted NATS credentials appear as `admin`. */
+  readonly user?: string;
   /** The sender, if it is another actor: `replicasets.default.web`. */
   readonly from?: string;
   /** The timer that fired, or the event that led to a quarantine. */

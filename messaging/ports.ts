@@ -144,6 +144,8 @@ export interface Entry {
   readonly value: Uint8Array;
   readonly revision: number;
   readonly operation: 'put' | 'delete';
+  /** The user given to {@link Bucket.delete}. Watches may omit it. */
+  readonly deletedBy?: string;
   /** Milliseconds since the epoch, by the store's clock. */
   readonly createdAt: number;
 }
@@ -205,7 +207,7 @@ export interface Bucket {
   /** Writes without comparing. Only for what has one writer by nature, such as a heartbeat. */
   put(key: string, value: Uint8Array): Promise<number>;
   /** Compare and delete; leaves a marker that watchers see. Returns the marker's revision. */
-  delete(key: string, expected: number): Promise<number>;
+  delete(key: string, expected: number, user?: string): Promise<number>;
   /** Kept entries of one key, oldest first, deletions included. */
   history(key: string): Promise<Entry[]>;
   /**

@@ -113,7 +113,7 @@ async function claim(id: ActorId, pod: KubeObject, host: VerbHost, isDryRun: boo
   const budgetId = { plural: BUDGETS, namespace: namespace!, name };
   const answer = isDryRun
     ? await verdictNow(budgetId, asked, host)
-    : ((await host.router.ask(budgetId, { type: 'budget.claim', ...asked }, { from: 'api' }))
+    : ((await host.router.ask(budgetId, { type: 'budget.claim', ...asked }, { from: 'host' }))
         .value as ClaimAnswer);
   if (answer.granted) return;
   if (answer.forbidden) throw new TroupeError('FORBIDDEN', answer.cause ?? VIOLATES);

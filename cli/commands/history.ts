@@ -55,7 +55,9 @@ export const command: CommandDefinition<HistoryFlags> = {
 };
 
 function linesOf({ revision, time, type, cause, state, diff = [], truncated }: ObjectChange): string[] {
-  const why = [cause.type, cause.name, cause.from && `from ${cause.from}`].filter(Boolean).join(' ');
+  const why = [cause.type, cause.name, cause.user && `by ${cause.user}`, cause.from && `from ${cause.from}`]
+    .filter(Boolean)
+    .join(' ');
   const states = new Set([state.from, state.to].filter(Boolean).map(stateText));
   return [
     `#${revision}  ${time}  ${type}  ${why}${states.size > 0 ? `  [${[...states].join(' -> ')}]` : ''}`,

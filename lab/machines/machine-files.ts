@@ -57,7 +57,12 @@ function unitsOf(plan: LabPlan, machine: MachinePlan): Record<string, string[]> 
   }
   const isFirst = firstHost(plan).name === name;
   if (parts.includes('host'))
-    units.host = [...member('host', hostNameOf(machine), !isFirst), ...(plan.hostWords ?? [])];
+    units.host = [
+      ...member('host', hostNameOf(machine), !isFirst),
+      '--api-listen',
+      machine.address,
+      ...(plan.hostWords ?? []),
+    ];
   if (parts.includes('node')) units.node = member('node', name, true);
   return units;
 }

@@ -222,8 +222,8 @@ export class SimProcess {
       update: async (key, value, expected) =>
         acknowledged(key, expected, await this.awake(bucket.update(key, value, expected))),
       put: (key, value) => this.awake(bucket.put(key, value)),
-      delete: async (key, expected) =>
-        acknowledged(key, expected, await this.awake(bucket.delete(key, expected))),
+      delete: async (key, expected, user) =>
+        acknowledged(key, expected, await this.awake(bucket.delete(key, expected, user))),
       history: (key) => this.awake(bucket.history(key)),
       trim: (key, revision, options) => this.awake(bucket.trim(key, revision, options)),
       usage: () => this.awake(bucket.usage()),

@@ -63,11 +63,24 @@ export class BucketState {
     throw staleRevision(this.name, key, expected, newest?.revision ?? 0);
   }
 
-  append(key: string, value: Uint8Array, operation: Entry['operation'], nowMs: number): number {
+  append(
+    key: string,
+    value: Uint8Array,
+    operation: Entry['operation'],
+    nowMs: number,
+    deletedBy?: string,
+  ): number {
     this.lastRevision += 1;
     const revision = this.lastRevision;
     const stored = operation === 'put' ? value.slice() : EMPTY;
-    const entry: Entry = { key, value: stored, revision, operation, createdAt: nowMs };
+    const entry: Entry = {
+      key,
+      value: stored,
+      revision,
+      operation,
+      createdAt: nowMs,
+      ...(deletedBy && { deletedBy }),
+    };
     this.#byRevision.set(revision, entry);
     const kept = this.#byKey.get(key);
     if (!kept) this.#byKey.set(key, [entry]);

@@ -76,9 +76,9 @@ export class MemoryBucket implements Bucket {
     return this.#write(key, value, 'put', undefined);
   }
 
-  async delete(key: string, expected: number): Promise<number> {
+  async delete(key: string, expected: number, user?: string): Promise<number> {
     checkKey(key);
-    return this.#write(key, new Uint8Array(0), 'delete', expected);
+    return this.#write(key, new Uint8Array(0), 'delete', expected, user);
   }
 
   watch(options: WatchOptions = {}): AsyncIterable<WatchEvent> {
@@ -138,6 +138,7 @@ export class MemoryBucket implements Bucket {
     value: Uint8Array,
     operation: Entry['operation'],
     expected: number | undefined,
+    deletedBy?: string,
   ): Promise<number> {
     if (!this.#client.alive) return new Promise(() => {});
     this.#reach();
@@ -146,7 +147,7 @@ export class MemoryBucket implements Bucket {
       const state = this.#state();
       const nowMs = network.clock.now();
       if (expected !== undefined) state.compare(key, expected, nowMs);
-      return state.append(key, bytes, operation, nowMs);
+      return state.append(key, bytes, operation, nowMs, deletedBy);
     };
     const hook = network.faults.onWrite;
     const fate: WriteFate = hook ? hook.call(network.faults, this.#client.name, this.name, key) : 'ok';

@@ -5,6 +5,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { canTrim, NEVER, staleRevision } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import { decode } from '../envelope.ts';
+import { toToken } from '../identity.ts';
 import type { Bucket, BucketUsage, Entry, Headers, WatchEvent, WatchOptions } from '../ports.ts';
 import type { Elections } from './elections.ts';
 import type { Link } from './link.ts';
@@ -116,14 +117,18 @@ export class NatsBucket implements Bucket {
     }
   }
 
-  async delete(key: string, expected: number): Promise<number> {
+  async delete(key: string, expected: number, user?: string): Promise<number> {
     checkKey(key);
     if (expected === 0) {
       const newest = await this.get(key);
       if (newest?.operation === 'put') throw staleRevision(this.name, key, 0, newest.revision);
-      return this.delete(key, newest?.revision ?? NEVER);
+      return this.delete(key, newest?.revision ?? NEVER, user);
     }
-    const headers = { ...DELETION, ...expecting(expected) };
+    const headers = {
+      ...DELETION,
+      ...expecting(expected),
+      ...(user && { 'Troupe-Deleted-By': toToken(user) }),
+    };
     try {
       return await this.#write(key, EMPTY, headers);
     } catch (error) {

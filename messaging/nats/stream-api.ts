@@ -1,6 +1,7 @@
 // JetStream's own requests that a bucket needs, as JSON over the connection. What it refuses is thrown as it says it.
 import { hasCode } from '../../schemas/errors.ts';
 import { decode, encode } from '../envelope.ts';
+import { fromToken } from '../identity.ts';
 import type { Entry } from '../ports.ts';
 import { ASSIGNERS, type Elections } from './elections.ts';
 import type { Link } from './link.ts';
@@ -164,12 +165,14 @@ const EMPTY = new Uint8Array(0);
 export function entryOf(prefix: string, stored: StoredMessage): Entry {
   const headers = stored.hdrs ? Buffer.from(stored.hdrs, 'base64').toString('latin1') : '';
   const operation = isDeletion(headers) ? 'delete' : 'put';
+  const user = operation === 'delete' && /^Troupe-Deleted-By: *(\S+)/m.exec(headers)?.[1];
   return {
     key: stored.subject.slice(prefix.length),
     value: operation === 'put' && stored.data ? new Uint8Array(Buffer.from(stored.data, 'base64')) : EMPTY,
     revision: stored.seq,
     operation,
     createdAt: Date.parse(stored.time),
+    ...(user && { deletedBy: fromToken(user) }),
   };
 }
 

@@ -2,9 +2,11 @@
 // nodes, cut off, paused, killed and started again; and nothing is left afterwards, however it ended.
 import { mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { namespaceOf, placesOf } from '../../lab/machines/plan.ts';
 import { initOf } from '../../lab/machines/power.ts';
 import { namespaces } from '../../lab/machines/tools.ts';
+import { kubectl } from '../support/kubectl.ts';
 import { labLeftovers, type SpecLab, startLab } from '../support/lab.ts';
 import { troupe, until } from '../support/real-cluster.ts';
 
@@ -47,6 +49,16 @@ async function echoesAt(name: string): Promise<number> {
     .map((line) => line.split(' '));
   return Number(values![names!.indexOf('InEchos')]);
 }
+
+test('kubectl reaches the lab with a limited kubeconfig', async () => {
+  const file = join(placesOf(lab.plan.directory).machine('n1'), 'viewer.yaml');
+  await writeFile(file, (await lab.troupe('kubeconfig', 'create', 'ann', '--clusterrole', 'view')).stdout);
+  const get = (path: string) =>
+    runProgram(kubectl, ['--kubeconfig', file, 'get', '--raw', `/api/v1/${path}`]);
+  expect((await get('namespaces/default/pods')).stdout).toContain('PodList');
+  expect((await get('nodes')).stderr).toContain('User "ann" cannot list');
+  await rm(file);
+});
 
 test('status shows a row a machine, and all of it as JSON', async () => {
   const { stdout } = await lab.lab('status');

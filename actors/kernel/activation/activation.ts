@@ -255,7 +255,7 @@ export class Activation {
     // Reading takes its time: this host may have been paused meanwhile.
     if (this.closed || !this.host.owns(this.id)) throw moved(this.key);
     return decision.remove
-      ? this.held.remove()
+      ? this.held.remove(decision.record?.actor.user)
       : this.held.store(withFacts(decision.record!, decision, this.host.view));
   }
 

@@ -16,7 +16,7 @@ import { RECONCILE } from '../dispatch/observation.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { type ActorRecord, type ActorState, fencesAfter, requestsAfter, stateOf } from '../store/record.ts';
 import { deadlinesHere, isAhead } from '../timers/set-clocks.ts';
-import type { Mail } from './mailbox.ts';
+import { type Mail, usernameOf } from './mailbox.ts';
 import type { Effect, State, Step, Stepper } from './step.ts';
 
 export interface Loaded {
@@ -167,7 +167,12 @@ export function decideVerb(
 /** A held actor's machine cannot be trusted to end it, and only finalizers may keep an object from being deleted. */
 function end(object: KubeObject, before: ActorRecord, mail: Mail): Decision {
   const remove = (object.metadata.finalizers?.length ?? 0) === 0;
-  const actor = { ...before.actor, applied: mail.id, ...remembered(before.actor, mail) };
+  const actor = {
+    ...before.actor,
+    applied: mail.id,
+    user: usernameOf(mail),
+    ...remembered(before.actor, mail),
+  };
   const fact = remove ? 'deleted' : 'deleting';
   return { ...nothing(undefined), record: { object, actor }, remove, object, fact };
 }
@@ -218,7 +223,7 @@ function decideDeadline(mail: Mail, loaded: Loaded, context: DecideContext): Dec
   if (isAhead(actor.storedAt, context.nowMs)) {
     // Nothing is due before the times are those of the clock here.
     const deadlines = deadlinesHere(actor, context.nowMs);
-    const here = { ...actor, deadlines, storedAt: context.nowMs, applied: mail.id };
+    const here = { ...actor, deadlines, storedAt: context.nowMs, applied: mail.id, user: undefined };
     return { ...nothing({ accepted: true }), record: { object, actor: here } };
   }
   const { deadlines } = actor;
@@ -256,6 +261,7 @@ function settle(before: ActorRecord | undefined, step: Step, mail: Mail, context
       ...(isHosted && userState(before, step, mail)),
       createdBy: before?.actor.createdBy ?? mail.id,
       applied: mail.id,
+      user: usernameOf(mail),
       ...remembered(before?.actor, mail, isHosted && mail.from !== undefined && !mail.isObserved),
     },
   };

@@ -94,8 +94,8 @@ export class HeldRecord {
   }
 
   /** Errors: as of {@link store}. */
-  remove(): Promise<number> {
-    return this.host.bucket.delete(this.key, this.held?.revision ?? 0);
+  remove(user?: string): Promise<number> {
+    return this.host.bucket.delete(this.key, this.held?.revision ?? 0, user);
   }
 
   /** What was stored is what is held from now on; none: it was removed. */

@@ -1,7 +1,7 @@
 // The messages waiting for one actor: first in, first out, bounded. A full mailbox refuses; it never grows.
 import type { AnyEventObject } from 'xstate';
 import type { Headers } from '../../../messaging/ports.ts';
-import type { UserInfo } from '../../../schemas/access/user.ts';
+import { ADMINISTRATOR, type UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
 /** What the sender is told, once, after the commit. */
@@ -28,6 +28,11 @@ export interface Mail {
   /** The event comes from the kind's own `observe`, not from the wire. */
   readonly isObserved?: boolean;
   answer(answer: Answer): void;
+}
+
+/** The user whose API request this is. Undefined for controllers and nodes. */
+export function usernameOf({ user, from }: Mail): string | undefined {
+  return user?.username ?? (from === 'api' ? ADMINISTRATOR.username : undefined);
 }
 
 const MAX_BYTES = 16 * 1024 * 1024;

@@ -21,6 +21,7 @@ export function quarantined(record: ActorRecord, mail: Mail, message: string, no
       ...record.actor,
       deadlines: {},
       applied: mail.id,
+      user: undefined,
       quarantine: { since, event: mail.event.type, message },
     },
   };

@@ -1,5 +1,5 @@
 // Describes the entries of one key as changes. The cause is derived from what a record holds anyway, its request IDs,
-// fences and deadlines, so that history adds nothing to a write.
+// fences and deadlines, so that history adds only the username to a write.
 
 import type { ChangeCause, ObjectChange } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';
@@ -33,12 +33,13 @@ export function changesOf(
   for (const entry of entries) {
     const after = inNewestVersion(entry, definition);
     const diff = before && after && diffBytes > 0 && diffOf(before.object, after.object);
+    const cause: ChangeCause = after ? causeOf(before, after, entry.createdAt) : { type: 'delete' };
     changes.push({
       type: after ? (isCreation(after) ? 'ADDED' : 'MODIFIED') : 'DELETED',
       revision: String(entry.revision),
       time: preciseTimestamp(entry.createdAt),
       uid: (after ?? before)?.object.metadata.uid,
-      cause: after ? causeOf(before, after, entry.createdAt) : { type: 'delete' },
+      cause: { ...cause, user: after ? after.actor.user : entry.deletedBy },
       state: { from: before?.actor.value, to: after?.actor.value },
       ...(diff && boundedDiff(diff, diffBytes / entries.length)),
     });

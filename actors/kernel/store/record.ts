@@ -32,6 +32,8 @@ export interface ActorState {
   readonly createdBy: string;
   /** The message of this very commit: tells, after a lost reply, whether the write was done. */
   readonly applied: string;
+  /** The user whose API request led to this commit. */
+  readonly user?: string;
   /** Ids of the last API requests carried out, oldest first: one that comes again is not carried out again. */
   readonly requests?: readonly string[];
   /** The highest revision that each sender of fenced messages has spoken from. */

@@ -72,6 +72,23 @@ test('resourceNames restrict reads, and an apply that creates needs create', asy
   expect((await apply('two')).value.message).toContain('cannot create resource "configmaps"');
 });
 
+test('permission for a subresource does not change the spec', async () => {
+  const pod = (image: string) => ({
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: 'p' },
+    spec: { containers: [{ name: 'c', image }] },
+  });
+  await api.cluster.create(pod('a'));
+  await grant('parts', [rule('patch', 'pods/status pods/ephemeralcontainers')], 'default');
+  for (const part of ['status', 'ephemeralcontainers'])
+    for (const type of [MERGE, APPLY]) {
+      const path = `${CORE}/pods/p/${part}?fieldManager=m${type === APPLY ? '&force=true' : ''}`;
+      expect(await code('parts', 'PATCH', path, pod('b'), type)).not.toBe(403);
+    }
+  expect(await api.cluster.get('pods', 'p')).toMatchObject(pod('a'));
+});
+
 test('an aggregated role gains and loses rules, also in a cycle', async () => {
   const labels = { [`${RBAC_GROUP}/aggregate-to-view`]: 'true' };
   const aggregationRule = {

@@ -1,0 +1,230 @@
+// Limited credentials on a real cluster: with kubectl on the Kubernetes API, and with the library, the command and a
+// plain NATS client on a real nats-server.
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { credsAuthenticator, connect as dial, headers, type NatsConnection } from '@nats-io/transport-node';
+import * as t from 'io-ts';
+import { createMachine } from 'xstate';
+import { type Client, connect, defineKind, hostKinds } from '../../index.ts';
+import { kubectlFor, rowsOf } from '../support/kubectl-run.ts';
+import { grantOf, roleOf, rule } from '../support/rbac.ts';
+import { busybox, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
+
+jest.setTimeout(60_000);
+
+const FORBIDDEN = { code: 'FORBIDDEN' };
+const configMap = (name: string) => ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name } });
+
+let cluster: RealCluster;
+let place: string;
+const { run, output } = kubectlFor(() => cluster);
+const kubeconfig = (line: string) => cluster.troupe('kubeconfig', ...line.split(' '));
+
+async function issue(line: string): Promise<{ id: string; text: string }> {
+  const { stdout, stderr } = await kubeconfig(`create ${line}`);
+  expect(stderr).toMatch(/^credential "\w+" issued/);
+  return { id: stderr.split('"')[1]!, text: stdout.trim() };
+}
+
+/** The kubectl flag for a new credential. */
+async function kubeconfigFlag(line: string): Promise<string> {
+  const { id, text } = await issue(line);
+  writeFileSync(join(place, id), text);
+  return `--kubeconfig ${join(place, id)}`;
+}
+
+async function textOf(stream: AsyncIterable<Uint8Array>): Promise<string> {
+  let text = '';
+  for await (const bytes of stream) text += Buffer.from(bytes);
+  return text;
+}
+
+beforeAll(async () => {
+  place = mkdtempSync('/tmp/troupe-access-');
+  cluster = await startRealCluster({ runtime: 'containerd' });
+  await cluster.client.create(busybox('web', ['sh', '-c', 'httpd -p 80; echo hello; exec sleep 3600']));
+  await cluster.client.pod('web').until(({ status }) => status?.phase === 'Running');
+}, 90_000);
+
+afterAll(async () => {
+  rmSync(place, { recursive: true, force: true });
+  expect(await cluster?.remove()).toEqual([]);
+}, 60_000);
+
+test('a kubeconfig has the permissions of its role, and revoking it ends its watch', async () => {
+  const alice = await kubeconfigFlag('alice --clusterrole view --group dev');
+  const watch = run(`${alice} get pods -w`);
+  expect(await output(`${alice} auth whoami`)).toMatch(/alice\nGroups +\[dev troupe:credential:/);
+  expect(await output(`${alice} auth can-i list pods`)).toBe('yes\n');
+  expect((await run(`${alice} auth can-i list pods -A`)).stdout).toBe('no\n');
+  expect(await output(`${alice} auth can-i --list`)).toMatch(/deployments.apps .*\[get list watch\]/);
+  expect(await output(`${alice} logs web`)).toBe('hello\n');
+  expect((await run(`${alice} exec web -- true`)).stderr).toContain('cannot create resource "pods/exec"');
+
+  const role = roleOf('cert-manager:exec', [rule('create', 'pods/exec configmaps')], 'default');
+  expect(await output('auth reconcile -f -', JSON.stringify(role))).toContain('cert-manager:exec reconciled');
+  await output('create rolebinding system:controller:x --role cert-manager:exec --group dev');
+  expect(await output(`${alice} exec web -- echo in`)).toBe('in\n');
+  await output(`${alice} create configmap hers`);
+  await output('delete configmap hers --as Zoë --as-group system:masters');
+  expect((await cluster.troupe('history', 'cm/hers')).stdout).toMatch(/create by alice.*\n.*delete by Zoë/);
+
+  expect((await kubeconfig('revoke alice')).code).toBe(0);
+  expect((await run(`${alice} get pods`)).stderr).toContain('You must be logged in');
+  expect(rowsOf((await kubeconfig('list')).stdout)[1]!.slice(1, 6)).toEqual([
+    'alice',
+    'dev',
+    'view in default',
+    'kubeconfig',
+    'revoked',
+  ]);
+  expect(await output('get rolebindings -o name')).not.toContain('troupe:credential');
+  expect(await watch).toMatchObject({ code: 0, stdout: expect.stringContaining('web') });
+});
+
+test.each([
+  ['--clusterrole view', '--clusterrole does not apply'],
+  ['create x --clusterrole veiw', '"veiw" not found'],
+  ['create x --ttl soon', 'invalid --ttl'],
+  ['revoke x', 'no credential'],
+])('kubeconfig %s prints no credential', async (line, message) => {
+  expect(await kubeconfig(line)).toMatchObject({ stdout: '', stderr: expect.stringContaining(message) });
+});
+
+describe('a NATS credential', () => {
+  let id: string;
+  let contextFile: string;
+  let bob: Client;
+  let raw: NatsConnection;
+  beforeAll(async () => {
+    ({ id, text: contextFile } = await issue(`bob --clusterrole admin --nats ${place}/bob`));
+    bob = await connect({ contextFile });
+    const { server, creds } = JSON.parse(readFileSync(contextFile, 'utf8'));
+    const authenticator = credsAuthenticator(readFileSync(creds));
+    raw = await dial({
+      servers: server,
+      authenticator,
+      inboxPrefix: `_INBOX_troupe-user_${id}`,
+      reconnect: false,
+    });
+  });
+  afterAll(() => Promise.all([bob.close(), raw.close()]));
+
+  test('writes, watches and reads history in its namespace only', async () => {
+    const seen = bob
+      .resource('configmaps')
+      .ref('his')
+      .until(({ data }) => data?.a === 'b');
+    await bob.apply(configMap('his'));
+    await cluster.client.patch('cm', 'his', { data: { a: 'b' } });
+    await seen;
+    expect((await bob.history('cm', 'his')).changes.map(({ cause }) => cause.user)).toEqual(['bob', 'admin']);
+    const denied = [
+      () => bob.list('nodes'),
+      () => bob.history('cm', 'kube-system/x'),
+      () => bob.list('cm', { namespace: 'kube-system', asOf: 1 }),
+      () => bob.watch('secrets', { namespace: 'kube-system' })[Symbol.asyncIterator]().next(),
+      () => bob.exec('kube-system/x', ['true'], { container: 'a' }),
+      () => textOf(bob.logs('kube-system/x', { container: 'a' })),
+      () => bob.apply(roleOf('all', [rule('*', '*')], 'default')),
+      async () => bob.facts(),
+      () => bob.facts('>', { since: 1 }).next(),
+    ];
+    for (const request of denied) await expect(request()).rejects.toMatchObject(FORBIDDEN);
+  });
+
+  test('streams logs, exec and port-forward', async () => {
+    expect(await textOf(bob.logs('web'))).toBe('hello\n');
+    const cat = await bob.exec('web', ['sh', '-c', 'cat; exit 3'], { stdin: true });
+    const echoed = textOf(cat.stdout);
+    await cat.stdin.write('x'.repeat(3_000_000));
+    await cat.stdin.end();
+    expect([(await echoed).length, await cat.exit]).toEqual([3_000_000, 3]);
+    const connection = await bob.portForward('web', 80);
+    await connection.write('GET / HTTP/1.0\r\n\r\n');
+    expect(await textOf(connection)).toMatch(/^HTTP/);
+  });
+
+  test('works with the command', async () => {
+    const own = (line: string) => troupe(['--context-file', contextFile, ...line.split(' ')]);
+    expect((await own('describe pod web')).stdout).toContain('Running');
+    expect((await own('version')).stdout).toContain('Server Version');
+    expect((await own('get nodes')).stderr).toContain('User "bob" cannot list resource "nodes"');
+    expect((await own(`kubeconfig create x --nats ${place}/x`)).stderr).toContain('no permission');
+  });
+
+  test("needs permissions to create a user's kind and to send it events", async () => {
+    const Lamp = defineKind({
+      group: 'example.dev',
+      version: 'v1',
+      kind: 'Lamp',
+      spec: t.type({}),
+      events: t.type({ type: t.literal('toggle') }),
+      machine: createMachine({ initial: 'off', states: { off: { on: { toggle: 'on' } }, on: {} } }),
+    });
+    await using host = await hostKinds({
+      definitions: [Lamp],
+      contextFile: join(cluster.directory, 'context.json'),
+    });
+    const allow = (verbs: string, resources: string) =>
+      host.apply(grantOf('bob', [rule(verbs, resources, 'example.dev')], 'default'));
+    const lamp = bob.actor(Lamp, 'default/a');
+    await allow('get patch', 'lamps');
+    await expect(lamp.apply({})).rejects.toThrow('cannot create resource "lamps"');
+    await allow('*', 'lamps');
+    await lamp.apply({});
+    await expect(lamp.ask({ type: 'toggle' })).rejects.toThrow('cannot create resource "lamps/send"');
+    await allow('create', 'lamps/send');
+    expect((await lamp.ask({ type: 'toggle' })).status).toMatchObject({ phase: 'on' });
+  });
+
+  test('reaches neither the bucket nor the subjects of others', async () => {
+    const other = '0'.repeat(12);
+    const internal = [
+      'api.list.secrets._._',
+      `user.${other}.api.list.pods._._`,
+      'svc.default.web',
+      'node.n1.exec',
+      'trust.user',
+    ];
+    for (const subject of [
+      '$JS.API.STREAM.MSG.GET.KV_troupe_spec',
+      '$KV.troupe_spec.a',
+      ...internal.map((tail) => `troupe.spec.${tail}`),
+    ])
+      await expect(raw.request(subject)).rejects.toThrow(/Permissions Violation/i);
+    for (const subject of [
+      '>',
+      '_INBOX.>',
+      `_INBOX_troupe-user_${other}.>`,
+      '$KV.>',
+      'troupe.spec.fact.>',
+      'troupe.spec.from.*.stream.*',
+    ])
+      expect(String(await raw.subscribe(subject).closed)).toMatch(/Permissions Violation/i);
+  });
+
+  test('cannot choose its user or the inbox of another', async () => {
+    const api = `troupe.spec.user.${id}.api`;
+    const forged = headers();
+    forged.set('Troupe-User', '{"username":"admin","groups":["system:masters"]}');
+    const send = async (tail: string, body = {}) =>
+      (
+        await raw.request(`${api}.${tail}`, JSON.stringify(body), { headers: forged, timeout: 10_000 })
+      ).json<any>();
+    raw.publish(`${api}.create.configmaps.default.stray`, JSON.stringify(configMap('stray')), {
+      reply: '_INBOX.a',
+    });
+    expect((await send('list.secrets._._')).code).toBe(403);
+    expect(
+      (await send('create.roles.default.all', roleOf('all', [rule('*', '*')], 'default'))).message,
+    ).toContain('user "bob"');
+    expect((await send('get.configmaps.default.stray')).code).toBe(404);
+  });
+
+  test('is disconnected when it is revoked', async () => {
+    expect((await kubeconfig(`revoke ${id}`)).stdout).toContain('revoked');
+    await until('the server closes the connection', async () => raw.isClosed() || undefined);
+    await expect(connect({ contextFile })).rejects.toMatchObject({ code: 'UNAUTHORIZED' });
+  });
+});
