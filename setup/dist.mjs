@@ -11,8 +11,8 @@ const BUNDLED = /^(bin\/|lib\/|types\/package\.json$)/;
 /** Completes `dist` after a compilation. */
 export function completeDist(root) {
   const sources = sourceRoots(root).flatMap((path) => filesUnder(root, path));
-  const assets = [...sources.filter((path) => !path.endsWith('.ts')), 'setup/debian.json'];
-  const wanted = new Set(sources);
+  const assets = [...sources.filter((path) => !/\.tsx?$/.test(path)), 'setup/debian.json'];
+  const wanted = new Set(sources.map((path) => path.replace(/\.tsx$/, '.ts')));
   for (const path of filesUnder(root, 'dist').map((file) => file.slice('dist/'.length))) {
     if (BUNDLED.test(path)) continue;
     const name = path.slice(path.lastIndexOf('/') + 1);

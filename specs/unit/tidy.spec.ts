@@ -15,6 +15,7 @@ const LAYERS = [
   'daemon',
   'library',
   'lab',
+  'dashboard',
   'cli',
   'index',
   'bench|examples',

@@ -1,4 +1,5 @@
 // The machine's own time where it must not keep the process alive.
+import { performance } from 'node:perf_hooks';
 import { systemClock } from '../../../messaging/system/index.ts';
 
 test('in the background what is due at once does not wait until something else happens', async () => {

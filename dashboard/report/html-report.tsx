@@ -1,0 +1,21 @@
+// Renders a lab report as one HTML file, which has no scripts and loads nothing.
+import { render } from 'preact-render-to-string';
+import type { Report } from '../../lab/reports/report.ts';
+import { THEME_CSS } from '../theme.ts';
+import { TIMELINE_CSS } from '../timeline/timeline.tsx';
+import { ReportView } from './report-view.tsx';
+
+export function htmlReport(report: Report): string {
+  return `<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
+${render(<title>{`${report.passed ? 'PASS' : 'FAIL'} ${report.scenario} - Troupe`}</title>)}
+<style>${THEME_CSS}${TIMELINE_CSS}main { max-width: 1200px; margin: auto; padding: 28px 16px; }</style>
+</head>
+<body>${render(<ReportView report={report} />)}</body>
+</html>
+`;
+}

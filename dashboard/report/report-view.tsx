@@ -1,0 +1,121 @@
+// The components of a lab report: the verdict, each failure with its timeline, and what the faults hit.
+import type { VNode } from 'preact';
+import type { RunResult } from '../../lab/engine/result.ts';
+import {
+  exampleTitle,
+  type FailureReport,
+  failureTitle,
+  hitsText,
+  type Report,
+  shortList,
+  verdictText,
+} from '../../lab/reports/report.ts';
+import { timeLabel } from '../timeline/axis.ts';
+import { lanesOf } from '../timeline/lanes.ts';
+import { Timeline } from '../timeline/timeline.tsx';
+
+export function ReportView({ report }: { readonly report: Report }): VNode {
+  const { scenario, passed, world, elapsedMs, failures, warnings, passingExample } = report;
+  return (
+    <main>
+      <h1>
+        {scenario}{' '}
+        <span class="badge" data-tone={passed ? 'good' : 'bad'}>
+          {passed ? 'PASS' : 'FAIL'}
+        </span>
+      </h1>
+      <p class="muted">
+        {`${world === 'machines' ? 'Lab machines' : 'Simulation'}: ${verdictText(report)} in ${timeLabel(elapsedMs)}`}
+      </p>
+      {warnings.length > 0 && (
+        <section class="card">
+          <h2>Warnings</h2>
+          {warnings.map((warning) => (
+            <p key={warning}>{warning}</p>
+          ))}
+        </section>
+      )}
+      {failures.map((failure) => (
+        <Failure key={failure.example.seed} failure={failure} />
+      ))}
+      {report.faults.length > 0 && <FaultTable report={report} />}
+      {passingExample && (
+        <section class="card">
+          <h2>{`Seed ${passingExample.seed} passed`}</h2>
+          <RunTimeline run={passingExample} />
+        </section>
+      )}
+    </main>
+  );
+}
+
+export function RunTimeline({ run }: { readonly run: RunResult }): VNode | null {
+  const groups = lanesOf(run);
+  if (groups.length === 0 || run.endMs <= 0) return null;
+  const marker = run.violation && { atMs: run.violation.atMs, label: 'Violated' };
+  return (
+    <>
+      <Timeline groups={groups} endMs={run.endMs} marker={marker} />
+      {run.timeline.isTruncated && <p class="muted">The run had too many changes, so the bars end early.</p>}
+    </>
+  );
+}
+
+function Failure({ failure }: { readonly failure: FailureReport }): VNode {
+  const { seeds, example, repeat } = failure;
+  return (
+    <section class="card">
+      <h2>{failureTitle(failure)}</h2>
+      <p>{example.violation?.message}</p>
+      {seeds.length > 1 && <p class="muted">{`${seeds.length} seeds: ${shortList(seeds, 20)}`}</p>}
+      <h3>{exampleTitle(failure)}</h3>
+      <RunTimeline run={example} />
+      <pre>{example.explanation.join('\n')}</pre>
+      {repeat && (
+        <p>
+          To repeat it: <code>{repeat}</code>
+        </p>
+      )}
+    </section>
+  );
+}
+
+function FaultTable({ report }: { readonly report: Report }): VNode {
+  return (
+    <section class="card scroll">
+      <h2>Faults</h2>
+      <table>
+        <thead>
+          <tr>
+            <th>Fault</th>
+            <th>Path</th>
+            <th class="number">Seeds</th>
+            <th class="number">Hits</th>
+            <th>Affected</th>
+          </tr>
+        </thead>
+        <tbody>
+          {report.faults.map((fault) => (
+            <tr key={fault.stepId}>
+              <td>{fault.name ?? fault.type}</td>
+              <td>
+                <code>{fault.stepId}</code>
+              </td>
+              <td class="number">{`${fault.runs} of ${report.seeds.length}`}</td>
+              <td class="number">{fault.hits}</td>
+              <td>
+                {fault.hits > 0 ? (
+                  hitsText(fault)
+                ) : (
+                  <span class="badge" data-tone="warn">
+                    Never hit
+                  </span>
+                )}
+              </td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </section>
+  );
+}

@@ -1,0 +1,69 @@
+// Arranges the result of a run as the lanes of a timeline.
+import type { PodState, RunResult, Span, StepResult } from '../../lab/engine/result.ts';
+
+export type Tone = 'good' | 'bad' | 'warn' | 'idle' | 'fault' | 'action';
+
+export interface Lane {
+  readonly label: string;
+  readonly detail?: string;
+  readonly bars: readonly (Span & { readonly label: string; readonly tone: Tone })[];
+}
+
+export interface LaneGroup {
+  readonly title: string;
+  readonly lanes: readonly Lane[];
+}
+
+const POD_STATES: Readonly<Record<PodState, { label: string; tone: Tone }>> = {
+  Pending: { label: 'Pending', tone: 'warn' },
+  NotReady: { label: 'Not ready', tone: 'warn' },
+  Ready: { label: 'Ready', tone: 'good' },
+  NotServing: { label: 'Ready but not serving', tone: 'bad' },
+  Terminating: { label: 'Terminating', tone: 'idle' },
+  Succeeded: { label: 'Succeeded', tone: 'idle' },
+  Failed: { label: 'Failed', tone: 'bad' },
+};
+
+const MAX_POD_LANES = 60;
+
+const shortName = (path: string): string => path.replace(/^default\//, '');
+
+export function lanesOf({ steps, timeline, violation }: RunResult): LaneGroup[] {
+  const services = timeline.services.map(
+    ({ service, spans }): Lane => ({
+      label: shortName(service),
+      bars: spans.map((span) => ({
+        ...span,
+        label: span.available ? 'Available' : 'Unavailable',
+        tone: span.available ? 'good' : 'bad',
+      })),
+    }),
+  );
+  // A large application shows the pods of the violation, and then those that changed most.
+  const weight = ({ pod, spans }: (typeof timeline.pods)[number]): number =>
+    violation?.related.includes(`Pod ${pod}`) ? Number.MAX_SAFE_INTEGER : spans.length;
+  const shown = new Set(timeline.pods.toSorted((a, b) => weight(b) - weight(a)).slice(0, MAX_POD_LANES));
+  const pods = timeline.pods
+    .filter((row) => shown.has(row))
+    .map(
+      ({ pod, node, spans }): Lane => ({
+        label: shortName(pod),
+        detail: node,
+        bars: spans.map((span) => ({ ...span, ...POD_STATES[span.state] })),
+      }),
+    );
+  const total = timeline.pods.length;
+  return [
+    { title: 'Faults and steps', lanes: steps.flatMap(stepLanes) },
+    { title: 'Services', lanes: services },
+    { title: total > pods.length ? `Pods (${pods.length} of ${total})` : 'Pods', lanes: pods },
+  ].filter(({ lanes }) => lanes.length > 0);
+}
+
+function stepLanes({ type, name, isFault, spans }: StepResult): Lane[] {
+  return spans.map((span) => ({
+    label: name ?? type,
+    detail: span.target && shortName(span.target),
+    bars: [{ ...span, label: isFault ? 'Fault' : 'Step', tone: isFault ? 'fault' : 'action' }],
+  }));
+}

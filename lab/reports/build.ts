@@ -1,0 +1,72 @@
+// Assembles a report from the results of runs.
+import type { RunResult } from '../engine/result.ts';
+import { faultTotals } from '../engine/summary.ts';
+import type { Scenario } from '../scenarios/scenario.ts';
+import { hasFailed, type Report, type SeedReport } from './report.ts';
+
+const MAX_RUN_WARNINGS = 20;
+
+/** What a report needs of every run. */
+export type RunSummary = SeedReport & Pick<RunResult, 'steps' | 'warnings'>;
+
+export function summaryOf({
+  seed,
+  traceHash,
+  violation,
+  divergence,
+  steps,
+  warnings,
+}: RunSummary): RunSummary {
+  return { seed, traceHash, violation, divergence, steps, warnings };
+}
+
+/** Leaves out the replay file and the recording. */
+function exampleOf(result: RunResult): RunResult {
+  const { scenario, seed, endMs, steps, timeline, violation, explanation, warnings } = result;
+  return { scenario, seed, endMs, steps, timeline, violation, explanation, warnings };
+}
+
+type Heading = { readonly scenario: Scenario } & Pick<Report, 'world' | 'elapsedMs' | 'warnings'>;
+type Outcome = { readonly runs: readonly RunSummary[] } & Pick<Report, 'failures' | 'passingExample'>;
+
+export function buildReport(parts: Heading & Outcome): Report {
+  const { scenario, world, runs, failures, passingExample } = parts;
+  // A single run lists only the faults that its seed drew and that shrinking kept.
+  const isListed = (id: string): boolean =>
+    runs.length > 1 || runs[0]!.steps.some(({ stepId }) => stepId === id);
+  const faults = faultTotals(scenario, runs).filter(({ stepId }) => isListed(stepId));
+  const missed = faults.filter(({ hits }) => hits === 0);
+  return {
+    apiVersion: 'lab.troupe.dev/v1',
+    kind: 'Report',
+    scenario: scenario.name,
+    world,
+    passed: !runs.some(hasFailed),
+    elapsedMs: Math.round(parts.elapsedMs),
+    warnings: [
+      ...parts.warnings,
+      ...[...new Set(runs.flatMap(({ warnings }) => warnings))].slice(0, MAX_RUN_WARNINGS),
+      ...missed.map(({ stepId, type }) => `${type} (${stepId}) never hit anything, so it was not tested`),
+      ...runs.flatMap(({ seed, divergence }) => (divergence ? [`seed ${seed}: ${divergence.message}`] : [])),
+    ],
+    faults,
+    failures: failures.map((failure) => ({ ...failure, example: exampleOf(failure.example) })),
+    passingExample: passingExample && exampleOf(passingExample),
+    seeds: runs.map(({ seed, traceHash, violation, divergence }) => ({
+      seed,
+      traceHash,
+      violation,
+      divergence,
+    })),
+  };
+}
+
+export function singleRunReport(result: RunResult, heading: Heading): Report {
+  const failures = result.violation ? [{ seeds: [result.seed], example: result }] : [];
+  return buildReport({
+    ...heading,
+    runs: [result],
+    failures,
+    passingExample: result.violation ? undefined : result,
+  });
+}

@@ -1,0 +1,33 @@
+// Formats a report as JUnit XML, with one test case per seed.
+import { exampleTitle, hasFailed, type Report, type SeedReport } from './report.ts';
+
+/** XML 1.0 cannot represent most control characters, even escaped. */
+function escaped(text: string): string {
+  return text
+    .replace(/[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\u{10000}-\u{10ffff}]/gu, '\ufffd')
+    .replace(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`);
+}
+
+export function junitReport(report: Report): string {
+  const { scenario, seeds, elapsedMs, warnings } = report;
+  const totals = `tests="${seeds.length}" failures="${seeds.filter(hasFailed).length}" time="${elapsedMs / 1_000}"`;
+  return [
+    '<?xml version="1.0" encoding="UTF-8"?>',
+    `<testsuites ${totals}>`,
+    `  <testsuite name="${escaped(scenario)}" ${totals}>`,
+    ...seeds.map((seed) => testCase(report, seed)),
+    `    <system-err>${escaped(warnings.join('\n'))}</system-err>`,
+    '  </testsuite>',
+    '</testsuites>\n',
+  ].join('\n');
+}
+
+function testCase({ scenario, failures }: Report, { seed, violation, divergence }: SeedReport): string {
+  const start = `    <testcase classname="${escaped(scenario)}" name="${escaped(`seed ${seed}`)}"`;
+  const message = (violation ?? divergence)?.message;
+  if (message === undefined) return `${start}/>`;
+  const group = failures.find(({ seeds }) => seeds.includes(seed));
+  const lines = group ? [`${exampleTitle(group)}:`, ...group.example.explanation, group.repeat ?? ''] : [];
+  const attributes = `type="${escaped(violation?.invariant ?? 'nondeterminism')}" message="${escaped(message)}"`;
+  return `${start}>\n      <failure ${attributes}>${escaped(lines.join('\n'))}</failure>\n    </testcase>`;
+}

@@ -1,0 +1,33 @@
+// Removes Secret values from the messages of a run on real machines, where an invariant can read and quote them.
+import type { KubeObject } from '../../schemas/object.ts';
+import type { Secret } from '../../schemas/secret.ts';
+import type { RunResult } from '../engine/result.ts';
+
+/** Shorter values occur in ordinary text. */
+const MIN_LENGTH = 4;
+
+export function redacted(result: RunResult, secrets: readonly KubeObject[]): RunResult {
+  const spellings = (secrets as readonly Secret[])
+    .flatMap(({ data = {} }) => Object.values(data))
+    .flatMap((encoded) => {
+      const text = Buffer.from(encoded, 'base64').toString();
+      // Messages are cut to a length and joined into one line, so each line of a value is also removed by itself.
+      return [
+        encoded,
+        ...(encoded.match(/.{16}/g) ?? []),
+        JSON.stringify(text).slice(1, -1),
+        ...text.split(/\s*\n\s*/),
+      ];
+    })
+    .filter(({ length }) => length >= MIN_LENGTH)
+    .sort((left, right) => right.length - left.length);
+  const clean = (message: string): string =>
+    spellings.reduce((text, value) => text.replaceAll(value, '<redacted>'), message);
+  const { violation, explanation, warnings } = result;
+  return {
+    ...result,
+    violation: violation && { ...violation, message: clean(violation.message) },
+    explanation: explanation.map(clean),
+    warnings: warnings.map(clean),
+  };
+}

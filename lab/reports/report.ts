@@ -1,0 +1,73 @@
+// The report of a scenario over one or more seeds. It is what `-o json` prints, and the source of all other formats.
+import type { Divergence, RunResult, Seed, Violation } from '../engine/result.ts';
+import type { FaultTotal } from '../engine/summary.ts';
+
+export interface SeedReport {
+  readonly seed: Seed;
+  readonly traceHash?: string;
+  readonly violation?: Violation;
+  readonly divergence?: Divergence;
+}
+
+/** Seeds that violate the same invariant for the same subject. */
+export interface FailureReport {
+  readonly seeds: readonly Seed[];
+  readonly example: RunResult;
+  /** The number of faults that shrinking removed from the example. Absent if it was not shrunk. */
+  readonly removedFaults?: number;
+  /** How to run the example again. */
+  readonly repeat?: string;
+}
+
+export interface Report {
+  readonly apiVersion: 'lab.troupe.dev/v1';
+  readonly kind: 'Report';
+  readonly scenario: string;
+  readonly world: 'simulation' | 'machines';
+  readonly passed: boolean;
+  readonly elapsedMs: number;
+  readonly seeds: readonly SeedReport[];
+  readonly faults: readonly FaultTotal[];
+  readonly failures: readonly FailureReport[];
+  /** The first seed that passed. */
+  readonly passingExample?: RunResult;
+  readonly warnings: readonly string[];
+}
+
+const MAX_LISTED = 8;
+
+export const hasFailed = ({ violation, divergence }: SeedReport): boolean => !!(violation || divergence);
+
+export const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
+
+export function verdictText({ seeds, passed }: Report): string {
+  if (seeds.length === 1) return `seed ${seeds[0]!.seed} ${passed ? 'passed' : 'failed'}`;
+  return passed
+    ? `all ${seeds.length} seeds passed`
+    : `${seeds.filter(hasFailed).length} of ${seeds.length} seeds failed`;
+}
+
+export function shortList(items: readonly Seed[], limit = MAX_LISTED): string {
+  const more = items.length - limit;
+  return items.slice(0, limit).join(', ') + (more > 0 ? ` and ${more} more` : '');
+}
+
+/** What a fault hit most often. */
+export function hitsText({ hitCounts }: Pick<FaultTotal, 'hitCounts'>): string {
+  const sorted = Object.entries(hitCounts).sort(([, left], [, right]) => right - left);
+  return shortList(
+    sorted.map(([what, count]) => `${what} (${count})`),
+    3,
+  );
+}
+
+export function failureTitle({ example }: FailureReport): string {
+  const { invariant, subject } = example.violation!;
+  return subject && subject !== invariant ? `${invariant}: ${subject}` : invariant;
+}
+
+export function exampleTitle({ example, removedFaults }: FailureReport): string {
+  if (removedFaults === undefined) return `Seed ${example.seed}`;
+  const kept = example.steps.filter(({ isFault, hits }) => isFault && hits > 0).length;
+  return `Seed ${example.seed}, shrunk to ${counted(kept, 'fault')} (${removedFaults} removed)`;
+}

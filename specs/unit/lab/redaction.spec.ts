@@ -1,0 +1,18 @@
+// Secret values are removed from the messages of a run on real machines.
+import type { RunResult } from '../../../lab/engine/result.ts';
+import { redacted } from '../../../lab/reports/redaction.ts';
+
+const VALUE = 'hunter22\n"s3cret-line"';
+const SECRET = { apiVersion: 'v1', kind: 'Secret', metadata: { name: 'key' }, data: { key: btoa(VALUE) } };
+
+test.each([VALUE, btoa(VALUE), JSON.stringify(VALUE), VALUE.replace('\n', ' ')])('removes %j', (spelling) => {
+  const message = `got ${spelling}`;
+  const result = {
+    violation: { message },
+    explanation: [message],
+    warnings: [message],
+  } as unknown as RunResult;
+  const { violation, explanation, warnings } = redacted(result, [SECRET]);
+  for (const text of [violation!.message, ...explanation, ...warnings])
+    expect(text).toMatch(/^got "?(<redacted>\s?)+"?$/);
+});
