@@ -43,11 +43,14 @@ export class SimHost extends Member {
     const { world } = process;
     const restart = (reason: unknown): void => this.exited(process, reason);
     const settings = { definitions: this.#definitions, limits: { shards: this.#shards } };
-    startHost({ world, cluster: CLUSTER, name: this.machine, ...settings }).then((running) => {
-      if (this.process !== process) return;
-      this.running = running;
-      const { replaced } = running.kernel;
-      replaced.addEventListener('abort', () => restart(replaced.reason));
-    }, restart);
+    startHost({ world, cluster: CLUSTER, name: this.machine, defaultStorageClass: true, ...settings }).then(
+      (running) => {
+        if (this.process !== process) return;
+        this.running = running;
+        const { replaced } = running.kernel;
+        replaced.addEventListener('abort', () => restart(replaced.reason));
+      },
+      restart,
+    );
   }
 }
