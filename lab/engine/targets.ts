@@ -2,6 +2,7 @@
 // the nodes of those pods, or the hosts that run their actors.
 import type { Random } from '../../messaging/ports.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
+import { controllerOf } from '../../schemas/owner.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { matches, parseSelector } from '../../schemas/selector.ts';
 import type { FaultStep, Target } from '../scenarios/scenario.ts';
@@ -54,9 +55,16 @@ export function candidatesOf(fault: TargetedFault, world: LabWorld, random: Rand
     one.kind === 'Pod' ? `${one.pod.spec?.nodeName} ${one.name}` : one.name;
   return [...new Map(found.map((one) => [one.name, one])).values()]
     .sort((left, right) => (placeOf(left) < placeOf(right) ? -1 : 1))
-    .map((one) => ({ one, rank: random.next() }))
+    .map((one) => ({ one, rank: random.next() + (world.prefersBusyNodes && isIdleNode(one, world) ? 1 : 0) }))
     .sort((left, right) => left.rank - right.rank)
     .map(({ one }) => one);
+}
+
+function isIdleNode({ kind, name }: FaultTarget, { objects }: LabWorld): boolean {
+  const isWork = (pod: Pod): boolean => !isFinished(pod) && controllerOf(pod)?.kind !== 'DaemonSet';
+  return (
+    kind === 'Node' && !objects.list<Pod>('Pod').some((pod) => pod.spec?.nodeName === name && isWork(pod))
+  );
 }
 
 function victimsOf(fault: TargetedFault, { key, object }: StoredObject, world: LabWorld): FaultTarget[] {

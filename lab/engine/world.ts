@@ -41,6 +41,8 @@ export interface LabWorld {
   readonly clock: Clock;
   readonly client: Client;
   readonly hosts: readonly string[];
+  /** Faults pick nodes that run workloads first. For a world that cannot afford to waste a seed. */
+  readonly prefersBusyNodes?: boolean;
   /** Kept current by the world, for all kinds. */
   readonly objects: ObjectIndex;
   containers(): readonly RunningContainer[];

@@ -79,3 +79,7 @@ function running(directory: string): (readonly [ProcessName, number])[] {
     return name ? [[name, pid] as const] : [];
   });
 }
+
+export function runningProcesses(directory: string): ProcessName[] {
+  return running(directory).map(([name]) => name);
+}

@@ -1,0 +1,68 @@
+// Starts the lease server of a run, and requests faults from it.
+import { type ChildProcess, spawn } from 'node:child_process';
+import { programPath } from '../../../daemon/roles.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { LabPlan } from '../plan.ts';
+import type { LeaseReply, LeaseRequest } from './lease-server.ts';
+import type { MachineFault } from './leases.ts';
+
+/** The runner normally releases a lease before it expires. */
+const GRACE_MS = 5_000;
+
+export class LeaseClient implements AsyncDisposable {
+  readonly active = new Set<MachineFault>();
+  readonly #server: ChildProcess;
+  readonly #pending = new Map<number, (reply: LeaseReply) => void>();
+  readonly #listening: Promise<unknown>;
+  readonly #exit: Promise<number | null>;
+  readonly #failure: string;
+  #lastId = 0;
+
+  /** A temporary lab is removed when this client is disposed or its process dies. */
+  constructor({ name, directory }: LabPlan, isTemporary: boolean) {
+    const place = ['--name', name, '--directory', directory];
+    const words = [programPath(), 'lab', 'serve-leases', isTemporary ? 'remove' : 'heal', ...place];
+    // In its own session, the server does not get the signals of the runner's process group.
+    this.#server = spawn(process.execPath, words, {
+      detached: true,
+      stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
+    });
+    this.#failure = `the lease server failed: run troupe lab ${isTemporary ? 'down' : 'heal'} ${place.join(' ')}`;
+    this.#exit = new Promise((resolve) => this.#server.on('exit', resolve).on('error', () => resolve(null)));
+    this.#server.on('message', (reply: LeaseReply) => this.#pending.get(reply.id)?.(reply));
+    this.#listening = this.#reply(0);
+  }
+
+  /** Resolves to a function that ends the fault early. */
+  async acquire(fault: MachineFault, durationMs: number): Promise<() => Promise<void>> {
+    const lease = ++this.#lastId;
+    this.active.add(fault);
+    await this.#request({ type: 'acquire', id: lease, fault, ttlMs: durationMs + GRACE_MS });
+    return async () => {
+      await this.#request({ type: 'release', id: ++this.#lastId, lease });
+      this.active.delete(fault);
+    };
+  }
+
+  has(machine: string, ...types: MachineFault['type'][]): boolean {
+    return [...this.active].some((fault) => fault.machine === machine && types.includes(fault.type));
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    if (this.#server.connected) this.#server.disconnect();
+    if ((await this.#exit) !== 0) throw new TroupeError('SETUP', this.#failure);
+  }
+
+  async #request(request: LeaseRequest): Promise<void> {
+    await this.#listening;
+    this.#server.send(request, () => {});
+    const { error } = await this.#reply(request.id);
+    if (error !== undefined) throw new TroupeError('SETUP', error);
+  }
+
+  #reply(id: number): Promise<LeaseReply> {
+    const reply = new Promise<LeaseReply>((resolve) => this.#pending.set(id, resolve));
+    const failure = this.#exit.then(() => ({ id, error: this.#failure }));
+    return Promise.race([reply, failure]).finally(() => this.#pending.delete(id));
+  }
+}

@@ -1,0 +1,76 @@
+// The process that injects and heals the faults of `troupe lab run`. It outlives the runner, so that a fault ends when
+// its lease expires or the runner dies.
+import { once } from 'node:events';
+import { connect } from '../../../library/connect.ts';
+import { scopedClock } from '../../../library/scoped-clock.ts';
+import type { Clock } from '../../../messaging/ports.ts';
+import { type LabPlan, placesOf } from '../plan.ts';
+import { removeLab } from '../removal.ts';
+import { FaultLeases, type MachineFault } from './leases.ts';
+
+const UNCORDON_ATTEMPTS = 5;
+
+export type LeaseRequest = { readonly id: number } & (
+  | { readonly type: 'acquire'; readonly fault: MachineFault; readonly ttlMs: number }
+  | { readonly type: 'release'; readonly lease: number }
+);
+
+export interface LeaseReply {
+  /** 0 announces that the server is listening. */
+  readonly id: number;
+  readonly error?: string;
+}
+
+/** Serves the parent process until it disconnects. Then it heals the lab, or removes it if it is temporary. */
+export async function serveLeases(
+  plan: LabPlan,
+  isTemporary: boolean,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<void> {
+  const leases = new FaultLeases(plan, clock);
+  const timers = scopedClock(clock);
+  let queue: Promise<unknown> = Promise.resolve();
+  const inOrder = (work: () => Promise<void>): Promise<void> => {
+    const done = queue.then(work);
+    queue = done.catch(() => {});
+    return done;
+  };
+  const expire = async (id: number): Promise<void> => {
+    const fault = leases.active.get(id);
+    await inOrder(() => leases.release(id));
+    // Outside the queue, because the API may be down until another lease ends.
+    if (fault?.type === 'cordon') await uncordon(plan, fault.machine, clock);
+  };
+  const reply = (message: LeaseReply): void => void process.send?.(message, () => {});
+  process.on('message', (request: LeaseRequest) => {
+    const { id } = request;
+    inOrder(() => {
+      if (request.type === 'release') return leases.release(request.lease);
+      timers.after(request.ttlMs, () => void expire(id).catch(() => {}));
+      return leases.acquire(id, request.fault);
+    }).then(
+      () => reply({ id }),
+      (error: Error) => reply({ id, error: error.message }),
+    );
+  });
+  reply({ id: 0 });
+  if (process.connected) await once(process, 'disconnect', { signal }).catch(() => process.disconnect());
+  await queue;
+  timers.cancelAll();
+  if (isTemporary) await removeLab({ ...plan, clock });
+  else await Promise.all([...leases.active.keys()].map(expire));
+}
+
+async function uncordon(plan: LabPlan, node: string, clock: Clock): Promise<void> {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      await using client = await connect({ contextFile: placesOf(plan.directory).context });
+      await client.patch('nodes', node, { spec: { unschedulable: null } });
+      return;
+    } catch (error) {
+      if (attempt === UNCORDON_ATTEMPTS) throw error;
+      await clock.sleep(1_000 * 2 ** attempt);
+    }
+  }
+}

@@ -1,0 +1,102 @@
+// The faults that are leased on a lab's machines. Leases may overlap, so each change reconciles the machines with all
+// of them.
+
+import { holdsWithin } from '../../../actors/node/drivers/runtime/processes.ts';
+import type { Clock } from '../../../messaging/ports.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
+import { cutsOf } from '../cuts.ts';
+import { type Faults, setFaults } from '../faults.ts';
+import { killMachine, pauseMachine, resumeMachine, startMachine } from '../lab.ts';
+import { type LabPlan, placesOf } from '../plan.ts';
+import {
+  killProcesses,
+  type ProcessName,
+  pausedProcesses,
+  pauseProcesses,
+  runningProcesses,
+} from '../processes.ts';
+import type { Slowness } from '../relay.ts';
+
+const PROCESS_START_MS = 15_000;
+
+export type MachineFault = { readonly machine: string } & (
+  | { readonly type: 'off' | 'pause' }
+  /** The runner cordons the node. The end of the lease uncordons it. */
+  | { readonly type: 'cordon' }
+  /** A machine restarts a dead process at once, so `crash` freezes it and kills it when the lease ends. */
+  | { readonly type: 'freeze' | 'crash'; readonly process: ProcessName }
+  | { readonly type: 'cut'; readonly oneWay?: 'in' | 'out' }
+  | ({ readonly type: 'slow' } & Slowness)
+  | { readonly type: 'skew'; readonly offsetMs: number }
+);
+
+/** Delays, losses and offsets of the same machine add up. */
+export function combinedFaults(leased: readonly MachineFault[]): Faults {
+  const slow: Record<string, Slowness> = {};
+  const clocks: Record<string, number> = {};
+  for (const fault of leased) {
+    const { machine } = fault;
+    if (fault.type === 'skew') clocks[machine] = (clocks[machine] ?? 0) + fault.offsetMs;
+    if (fault.type !== 'slow') continue;
+    const { delayMs, lossPercent } = slow[machine] ?? { delayMs: 0, lossPercent: 0 };
+    slow[machine] = {
+      delayMs: delayMs + fault.delayMs,
+      lossPercent: Math.min(100, lossPercent + fault.lossPercent),
+    };
+  }
+  const cuts = leased.flatMap((fault) =>
+    fault.type === 'cut' ? cutsOf({ machines: [fault.machine], others: [], oneWay: fault.oneWay }) : [],
+  );
+  return { cuts, slow, clocks, full: [] };
+}
+
+/** Calls must not overlap. */
+export class FaultLeases {
+  readonly active = new Map<number, MachineFault>();
+  readonly #plan: LabPlan;
+  readonly #clock: Clock;
+
+  constructor(plan: LabPlan, clock: Clock) {
+    this.#plan = plan;
+    this.#clock = clock;
+  }
+
+  async acquire(id: number, fault: MachineFault): Promise<void> {
+    this.active.set(id, fault);
+    await this.#reconcile(fault);
+  }
+
+  async release(id: number): Promise<void> {
+    const fault = this.active.get(id);
+    if (!fault) return;
+    this.active.delete(id);
+    const directory = placesOf(this.#plan.directory).machine(fault.machine);
+    const isHeld = [...this.active.values()].some((other) => sameJson(other, fault));
+    if (fault.type === 'crash' && !isHeld && pausedProcesses(directory).includes(fault.process)) {
+      killProcesses(directory, [fault.process]);
+    }
+    await this.#reconcile(fault);
+  }
+
+  async #reconcile({ type, machine: name }: MachineFault): Promise<void> {
+    const plan = this.#plan;
+    const clock = this.#clock;
+    const all = [...this.active.values()];
+    if (type === 'cordon') return;
+    if (type === 'cut' || type === 'slow' || type === 'skew')
+      return setFaults(plan, combinedFaults(all), clock);
+    const machine = plan.machines.find((one) => one.name === name)!;
+    const own = all.filter((fault) => fault.machine === name);
+    if (own.some((fault) => fault.type === 'off')) return killMachine(plan, machine, { clock });
+    await startMachine(plan, machine, { clock });
+    if (own.some((fault) => fault.type === 'pause')) return pauseMachine(plan, machine, { clock });
+    resumeMachine(plan, machine);
+    const directory = placesOf(plan.directory).machine(name);
+    const frozen = own.flatMap((fault) => ('process' in fault ? [fault.process] : []));
+    // After a boot or an earlier crash, a process may not have started yet.
+    await holdsWithin(clock, PROCESS_START_MS, () =>
+      frozen.every((one) => runningProcesses(directory).includes(one)),
+    );
+    await pauseProcesses(directory, frozen, clock);
+  }
+}

@@ -1,0 +1,55 @@
+// Runs a scenario on a lab that is up, and afterwards deletes the objects that the run created.
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { pathOf } from '../../engine/objects.ts';
+import type { RunResult } from '../../engine/result.ts';
+import { type RunOptions, runScenario } from '../../engine/run.ts';
+import { redacted } from '../../reports/redaction.ts';
+import { flattenSteps } from '../../scenarios/scenario.ts';
+import { statesOf } from '../lab.ts';
+import type { LabPlan } from '../plan.ts';
+import type { MachineWorld } from './machine-world.ts';
+
+/** Other faults would distort the verdict, and the run would heal them. Errors: `SETUP`. */
+export function checkHealthy(plan: LabPlan): void {
+  const faulty = statesOf(plan).filter(
+    ({ power, cuts, slow, paused, clockOffsetMs, isDiskFull }) =>
+      power !== 'on' || cuts.length > 0 || slow || paused || clockOffsetMs || isDiskFull,
+  );
+  if (faulty.length === 0) return;
+  const names = faulty.map(({ name }) => name).join(', ');
+  throw new TroupeError(
+    'SETUP',
+    `lab "${plan.name}" already has faults on ${names}: run troupe lab heal first`,
+  );
+}
+
+export async function runOnMachines(world: MachineWorld, options: RunOptions): Promise<RunResult> {
+  const { client, objects } = world;
+  const secrets = new Set(objects.list('Secret'));
+  objects.onChange(({ object }) => object.kind === 'Secret' && secrets.add(object));
+  for (const { name, labels } of options.scenario.cluster.nodes) {
+    if (labels) await client.patch('nodes', name, { metadata: { labels } });
+  }
+  return redacted(await runScenario(world, options), [...secrets]);
+}
+
+/** Call it before the run. The result deletes the run's objects, except those that exist now. */
+export function cleanupOf({ client, objects }: MachineWorld, options: RunOptions): () => Promise<void> {
+  const find = ({ kind, metadata: { namespace = 'default', name } }: KubeObject) =>
+    objects.get(kind, `${namespace}/${name}`) ?? objects.get(kind, name);
+  const later = flattenSteps(options.scenario.steps).flatMap((step) =>
+    step.type === 'apply' ? step.objects : [],
+  );
+  const created = [...options.objects, ...later].filter((object) => !find(object));
+  return async () => {
+    for (const { object } of created.reverse().flatMap((manifest) => find(manifest) ?? [])) {
+      const kind = [object.kind, ...object.apiVersion.split('/').slice(0, -1)].join('.');
+      await client
+        .delete(kind, pathOf(object), { propagationPolicy: 'Background' })
+        .catch((error: unknown) => {
+          if (!hasCode(error, 'NOT_FOUND', 'UNSUPPORTED')) throw error;
+        });
+    }
+  };
+}

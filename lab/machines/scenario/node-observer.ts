@@ -1,0 +1,110 @@
+// Measures on one lab node which Services respond to requests and which containers containerd is running.
+import { type ChildProcessByStdio, spawn } from 'node:child_process';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import type { Readable, Writable } from 'node:stream';
+import { containerdPaths } from '../../../actors/node/drivers/runtime/containerd-config.ts';
+import { connectCri } from '../../../actors/node/drivers/runtime/cri.ts';
+import type { Runtime } from '../../../actors/node/drivers/runtime/port.ts';
+import type { Container } from '../../../actors/node/drivers/runtime/shapes.ts';
+import { placeOf } from '../../../daemon/place.ts';
+import type { Clock } from '../../../messaging/ports.ts';
+import { ownFile } from '../../../messaging/system/own-files.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { pathOf } from '../../engine/objects.ts';
+import { enter } from '../power.ts';
+
+const INTERVAL_MS = 250;
+
+export interface ServiceAddress {
+  readonly name: string;
+  readonly host: string;
+  readonly port: number;
+  readonly isHttp: boolean;
+}
+
+/** The first TCP port of a Service that has a selector and a cluster IP. */
+export function addressOf(service: KubeObject<any>): ServiceAddress | undefined {
+  const { clusterIP, selector, ports = [] } = service.spec;
+  const first = ports.find(({ protocol }: { protocol: string }) => protocol === 'TCP');
+  if (!first || !selector || !clusterIP || clusterIP === 'None') return undefined;
+  const { appProtocol, name = '', port } = first;
+  const isHttp = appProtocol ? appProtocol === 'http' : /^http(-|$)/.test(name) || [80, 8080].includes(port);
+  return { name: pathOf(service), host: clusterIP, port, isHttp };
+}
+
+interface ObserverOptions {
+  /** The machine's directory. */
+  readonly directory: string;
+  readonly clock: Clock;
+  readonly services: () => readonly ServiceAddress[];
+  readonly onChange: () => void;
+}
+
+export class NodeObserver {
+  responding: readonly string[] = [];
+  containers: readonly Container[] = [];
+  readonly #options: ObserverOptions;
+  readonly #stopping = new AbortController();
+  #runtime: Runtime | undefined;
+  #probe: ChildProcessByStdio<Writable, Readable, null> | undefined;
+
+  constructor(options: ObserverOptions) {
+    this.#options = options;
+    void this.#repeat(() => this.#listContainers());
+    void this.#repeat(() => this.#sendRequests());
+  }
+
+  get runtime(): Runtime {
+    const { directory, clock } = this.#options;
+    const { socket } = containerdPaths(join(placeOf(directory).node, 'containerd'));
+    this.#runtime ??= connectCri({ socket, clock });
+    return this.#runtime;
+  }
+
+  stop(): void {
+    this.#stopping.abort();
+    this.#runtime?.close();
+    this.#probe?.stdin.end();
+  }
+
+  async #repeat(measure: () => Promise<void>): Promise<void> {
+    const { signal } = this.#stopping;
+    while (!signal.aborted) {
+      await measure();
+      this.#options.onChange();
+      await this.#options.clock.sleep(INTERVAL_MS, signal);
+    }
+  }
+
+  async #listContainers(): Promise<void> {
+    try {
+      this.containers = await this.runtime.listContainers({ state: 'running' });
+    } catch {
+      if (!enter(this.#options.directory)) this.containers = [];
+      // A new connection does not wait out the back-off of the old one.
+      this.#runtime?.close();
+      this.#runtime = undefined;
+    }
+  }
+
+  /** Runs until the machine loses power or the observer stops. */
+  async #sendRequests(): Promise<void> {
+    const { directory, clock, services, onChange } = this.#options;
+    const [program, ...words] = enter(directory) ?? [];
+    if (!program) return;
+    const script = ownFile('lab/machines/scenario/request-probe.mjs');
+    const probe = spawn(program, [...words, process.execPath, script], { stdio: ['pipe', 'pipe', 'ignore'] });
+    this.#probe = probe;
+    // A dead probe is noticed by the end of its output.
+    for (const emitter of [probe, probe.stdin]) emitter.on('error', () => {});
+    probe.stdin.write('[]\n');
+    for await (const line of createInterface({ input: probe.stdout })) {
+      this.responding = JSON.parse(line) as string[];
+      onChange();
+      await clock.sleep(INTERVAL_MS, this.#stopping.signal);
+      probe.stdin.write(`${JSON.stringify(services())}\n`);
+    }
+    this.responding = [];
+  }
+}

@@ -1,0 +1,45 @@
+// Refuses the parts of a scenario that the lab's machines cannot run, before anything starts.
+import { TroupeError } from '../../../schemas/errors.ts';
+import { causesText, Findings } from '../../../schemas/findings.ts';
+import { type FaultType, flattenSteps, type Scenario } from '../../scenarios/scenario.ts';
+import { FAULT_FIELDS } from '../../scenarios/step-schema.ts';
+import { MOST_NODES } from '../plan.ts';
+
+export const MACHINE_FAULTS: readonly FaultType[] = [
+  'node-kill',
+  'node-pause',
+  'node-drain',
+  'agent-crash',
+  'host-crash',
+  'host-pause',
+  'pod-kill',
+  'container-kill',
+  'partition',
+  'message-loss',
+  'message-delay',
+  'store-outage',
+  'store-restart',
+  'clock-skew',
+];
+
+/** Errors: `INVALID`, with the path of each unsupported field. */
+export function checkMachineSupport({ steps, cluster }: Scenario): void {
+  const findings = new Findings();
+  const refuse = (path: string, what: string): void =>
+    findings.forbidden(path, `only troupe sim run supports ${what}`);
+  for (const step of flattenSteps(steps)) {
+    const { id, type } = step;
+    if (type in FAULT_FIELDS && !MACHINE_FAULTS.includes(type as FaultType)) refuse(`${id}.type`, type);
+    else if ('subject' in step) refuse(`${id}.subject`, 'faults by subject');
+    else if (step.type === 'message-delay' && step.percent < 100)
+      refuse(`${id}.percent`, 'delaying only some messages');
+  }
+  if (cluster.nodes.length > MOST_NODES) refuse('spec.cluster.nodes', `more than ${MOST_NODES} nodes`);
+  for (const [index, { name, capacity }] of cluster.nodes.entries()) {
+    if (name !== `n${index + 1}`)
+      refuse(`spec.cluster.nodes[${index}].name`, `a name other than n${index + 1}`);
+    if (capacity) refuse(`spec.cluster.nodes[${index}].capacity`, 'a capacity per node');
+  }
+  const { causes } = findings;
+  if (causes.length > 0) throw new TroupeError('INVALID', causesText(causes), { details: { causes } });
+}
