@@ -14,6 +14,8 @@ export interface CommandDefinition<Options = any> {
   /** Adds arguments, options and examples. */
   readonly declare: (command: Command) => void;
   readonly run: Action<Options>;
+  /** The exit code for errors, given the command's arguments. Default: 1. */
+  readonly errorExitCode?: (args: readonly string[]) => number;
 }
 
 /** A row of the table of commands. The module is loaded only when the command is used. */

@@ -20,7 +20,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
   ],
   'Node Maintenance Commands': ['cordon', 'uncordon', 'drain', 'taint'],
   'Multi-Machine Commands': ['nats', 'token', 'credential', 'host', 'node'],
-  'Testing Commands': ['demo', 'lab'],
+  'Testing Commands': ['demo', 'sim', 'lab'],
 };
 
 /** The heading of commands that belong to no topic. */

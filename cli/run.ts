@@ -16,20 +16,20 @@ export async function run(
   world: CliWorld,
   rows: readonly CommandRow[] = COMMANDS,
 ): Promise<number> {
-  const outcome = { code: 0 };
+  const outcome = { code: 0, errorCode: () => 1 };
   const { stderr } = world.io;
   try {
     const program = await programOf(argv, world, rows, outcome);
     await program.parseAsync(argv.length === 0 ? ['--help'] : spelledOut(argv, program), { from: 'user' });
   } catch (error) {
-    if (error instanceof Told) return 1;
+    if (error instanceof Told) return outcome.errorCode();
     if (error instanceof CommanderError) {
       if (error.exitCode === 0) return 0;
       stderr.write(`${errorText(usageOf(error, argv, rows))}\n`);
-      return 1;
+      return outcome.errorCode();
     }
     stderr.write(`${errorText(error)}\n`);
-    return 1;
+    return outcome.errorCode();
   }
   return outcome.code;
 }
@@ -57,7 +57,7 @@ async function programOf(
   argv: readonly string[],
   world: CliWorld,
   rows: readonly CommandRow[],
-  outcome: { code: number },
+  outcome: { code: number; errorCode: () => number },
 ): Promise<Command> {
   const program = new Command('troupe');
   program
@@ -81,15 +81,20 @@ async function programOf(
     if (!argv.includes(row.name)) continue;
     const { command: definition } = await row.load();
     definition.declare(command);
-    const execute = async (args: string[]): Promise<void> => {
+    program.hook('preSubcommand', (_program, chosen) => {
+      if (chosen === command) outcome.errorCode = () => definition.errorExitCode?.(command.args) ?? 1;
+    });
+    const execute = async (args: string[], parsed = command): Promise<void> => {
       const globals = program.opts<GlobalOptions>();
       checkConnectionFlags(row.name, globals);
       const session = new Session(world, globals);
-      outcome.code = await guarded(session, () => definition.run(session, args, command.opts()));
+      outcome.code = await guarded(session, () =>
+        definition.run(session, args, { ...parsed.opts(), ...command.opts() }),
+      );
     };
     command.action(() => execute(command.args));
     // A subcommand has its own help, and runs as the first argument of its parent.
-    for (const verb of command.commands) verb.action(() => execute([verb.name(), ...verb.args]));
+    for (const verb of command.commands) verb.action(() => execute([verb.name(), ...verb.args], verb));
   }
   return program.commandsGroup(`${OTHER_GROUP}:`).helpCommand('help [command]', 'Show help for a command');
 }

@@ -184,6 +184,11 @@ export const COMMANDS: readonly CommandRow[] = [
     load: () => import('./commands/doctor.ts'),
   },
   {
+    name: 'sim',
+    about: 'Test an application against faults in a deterministic simulation',
+    load: () => import('./commands/sim.ts'),
+  },
+  {
     name: 'lab',
     about: 'Run a multi-machine cluster on this computer and inject faults',
     load: () => import('./commands/lab.ts'),

@@ -31,7 +31,7 @@ async function bundleCommand(root, build) {
   await build({
     ...SHARED,
     absWorkingDir: root,
-    entryPoints: ['cli/main.ts'],
+    entryPoints: { main: 'cli/main.ts', 'sim-worker': 'cli/sim/sim-worker.ts' },
     outdir,
     splitting: true,
     format: 'esm',
@@ -40,14 +40,21 @@ async function bundleCommand(root, build) {
   chmodSync(join(outdir, 'main.js'), 0o755);
 }
 
-/** One CommonJS file, and an ES module that re-exports it, so that `import` and `require` share their classes. */
+/**
+ * One CommonJS file that evaluates each entry point on first use. Small modules re-export it, so that `troupe` and
+ * `troupe/lab` share their classes, with `import` and with `require`.
+ */
 async function bundleLibrary(root, build) {
-  const outfile = join(root, 'dist/lib/index.cjs');
+  const outfile = join(root, 'dist/lib/bundle.cjs');
+  const entries = Object.entries({ index: 'index', lab: 'lab/index' });
+  const contents = entries
+    .map(([name, path]) => `exports.${name} = () => require('./${path}.ts');`)
+    .join('\n');
   for (const folder of ['dist/lib', 'dist/types']) mkdirSync(join(root, folder), { recursive: true });
   await build({
     ...SHARED,
     absWorkingDir: root,
-    entryPoints: ['index.ts'],
+    stdin: { contents, resolveDir: root },
     outfile,
     format: 'cjs',
     packages: 'external',
@@ -57,10 +64,15 @@ async function bundleLibrary(root, build) {
     banner: { js: LIBRARY_BANNER },
   });
   writeFileSync(outfile, readFileSync(outfile, 'utf8').replace(DEFERRED, '$1__defer(() => $2);'));
-  const names = Object.keys(createRequire(outfile)(outfile)).join(', ');
-  // An import statement would make Node scan the whole bundle for its exports.
-  const wrapper = `${REQUIRE}\nexport const { ${names} } = require('./index.cjs');\n`;
-  writeFileSync(join(root, 'dist/lib/index.js'), wrapper);
-  writeFileSync(join(root, 'dist/types/package.json'), '{ "type": "commonjs" }\n');
-  writeFileSync(join(root, 'dist/lib/index.d.ts'), "export * from '../types/index.js';\n");
+  const write = (file, text) => writeFileSync(join(root, 'dist', file), `${text}\n`);
+  for (const [name, path] of entries) {
+    const names = Object.keys(createRequire(outfile)(outfile)[name]()).join(', ');
+    const load = `require('./bundle.cjs').${name}()`;
+    // The second line names the exports for Node's static analysis of CommonJS modules.
+    write(`lib/${name}.cjs`, `module.exports = ${load};\n0 && (module.exports = { ${names} });`);
+    // An import statement would make Node scan the whole bundle for its exports.
+    write(`lib/${name}.js`, `${REQUIRE}\nexport const { ${names} } = ${load};`);
+    write(`lib/${name}.d.ts`, `export * from '../types/${path}.js';`);
+  }
+  write('types/package.json', '{ "type": "commonjs" }');
 }

@@ -49,6 +49,7 @@ import { labTable } from '../lab/print.ts';
 import { declareLab } from '../lab/verbs.ts';
 import { documentText, outputOf } from '../print/output.ts';
 import type { Session } from '../session.ts';
+import { ERROR_EXIT_CODE } from '../sim/flags.ts';
 import { Progress } from '../up/progress.ts';
 import { commandName } from '../up/say.ts';
 
@@ -113,6 +114,11 @@ const VERBS: Readonly<Record<string, Verb>> = {
     return show(session, plan, flags);
   },
   exec,
+  run: async (...args) => (await import('../lab/run.ts')).runLabScenario(...args),
+  'serve-leases': async (session, [ending], flags) => {
+    const { serveLeases } = await import('../../lab/machines/scenario/lease-server.ts');
+    await serveLeases(labOf(session, flags), ending === 'remove', session.clock, session.io.signal);
+  },
   'serve-nats': async ({ clock, io }, _names, flags) => {
     if (flags.directory === undefined) throw new UsageError('flag needs an argument: --directory', 'lab');
     await serveNats(flags.directory, clock, io.signal);
@@ -122,17 +128,18 @@ const VERBS: Readonly<Record<string, Verb>> = {
 };
 
 /** What a user may say. */
-const WORDS = Object.keys(VERBS).filter((word) => word !== 'serve-nats');
+const WORDS = Object.keys(VERBS).filter((word) => !word.startsWith('serve-'));
 
 export const command: CommandDefinition<LabFlags> = {
   declare: declareLab,
+  errorExitCode: ([word]) => (word === 'run' ? ERROR_EXIT_CODE : 1),
   async run(session, [word, ...names], flags) {
     const verb = VERBS[word ?? ''];
     if (!verb) {
       const problem = word === undefined ? 'a command is required' : `unknown command "${word}"`;
       throw new UsageError(`${problem}: use one of ${WORDS.join(', ')}`, 'lab');
     }
-    outputOf(flags.output, ['json']);
+    if (word !== 'run') outputOf(flags.output, ['json']);
     return (await verb(session, names, flags)) ?? 0;
   },
 };

@@ -1,6 +1,7 @@
 // Declares the verbs of `troupe lab`, each with its own flags and help.
 import { type Command, Option } from 'commander';
 import { several } from '../command.ts';
+import { declareInputs, declareModulesAndReport } from '../sim/flags.ts';
 import { declareLiveness } from '../up/liveness-flags.ts';
 import { declareServices } from '../up/service-flags.ts';
 
@@ -24,6 +25,13 @@ export function declareLab(lab: Command): void {
     lab.commands.flatMap((verb) => verb.options).map((option) => [option.flags, option]),
   );
   for (const [flags, option] of options) lab.addOption(Object.assign(new Option(flags), option).hideHelp());
+  // Added last, so that the other verbs do not accept its flags.
+  const about = 'Run a scenario on the lab, or on a temporary lab if none is up';
+  const run = addVerb(lab, 'run', '', about, '-f app/ --scenario node-loss.yaml --report out/');
+  declareModulesAndReport(declareInputs(run)).option(
+    '--seed <number>',
+    'picks targets and moments (default: 1)',
+  );
 }
 
 function addVerb(

@@ -1,4 +1,5 @@
 // The installed package works in the common test runners without configuration, and passes the packaging linters.
+import { readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
@@ -43,6 +44,27 @@ const RUN_POD = `
   await pods.create({ metadata: { name: 'web' }, spec: { containers: [{ name: 'main', image: 'web' }] } });
   await pods.ref('web').until((pod) => pod.status?.phase === 'Running');`;
 
+const GUIDE = readFileSync(join(MODULES, '../docs/guides/simulation.md'), 'utf8');
+/** The guide's example, and one with a user's kind. */
+const LAB_TESTS = `${/```js\n(.*?)```/s.exec(GUIDE)![1]}
+import { defineKind } from 'troupe';
+import { UnknownRecord } from 'io-ts';
+import { createMachine } from 'xstate';
+test('troupe/lab shares its code with troupe', async () => {
+  await assert.rejects(simulate({ seeds: 0 }), TroupeError);
+  const states = { on: { after: { 20000: 'off' } }, off: {} };
+  const machine = createMachine({ context: ({ input }) => input, initial: 'on', states });
+  const Lamp = defineKind({ group: 'example.dev', version: 'v1', kind: 'Lamp', spec: UnknownRecord, machine });
+  const { summary } = await simulate({
+    manifests: { apiVersion: 'example.dev/v1', kind: 'Lamp', metadata: { name: 'desk' }, spec: {} },
+    scenario: { duration: '1m' },
+    definitions: [Lamp],
+    invariants: [always('lit', (cluster) => cluster.actorState(Lamp, 'desk') !== 'off')],
+    seeds: 1,
+  });
+  assert.match(summary, /violated lit/);
+}, 60_000);`;
+
 /** Uses the dependencies that load on demand. */
 const TESTS = `
 const served = { api: true, nats: 'embedded', directory: process.cwd() + '/' + process.pid };
@@ -82,16 +104,16 @@ const write = (name: string, text: string): Promise<void> => writeFile(join(inst
 const node = (...args: string[]): Promise<string> => installed.run(process.execPath, ...args);
 
 test('default Jest', async () => {
-  const requires = IMPORTS.replace(/import (.+) from (.+);/g, 'const $1 = require($2);');
+  const requires = (IMPORTS + LAB_TESTS).replace(/import (.+) from (.+);/g, 'const $1 = require($2);');
   await write('jest.test.cjs', requires + TESTS);
   const report = await node(join(MODULES, 'jest/bin/jest.js'), '--json', 'jest.test.cjs');
-  expect(JSON.parse(report).numPassedTests).toBe(2);
+  expect(JSON.parse(report).numPassedTests).toBe(4);
 });
 
 test('vitest', async () => {
-  await write('vitest.test.ts', `import { test } from 'vitest'; ${IMPORTS}${TESTS}`);
+  await write('vitest.test.ts', `import { test } from 'vitest'; ${IMPORTS}${LAB_TESTS}${TESTS}`);
   const report = await node('node_modules/.bin/vitest', 'run', '--reporter=json', 'vitest.test.ts');
-  expect(JSON.parse(report).numPassedTests).toBe(2);
+  expect(JSON.parse(report).numPassedTests).toBe(4);
 });
 
 test('node:test', async () => {
@@ -119,7 +141,11 @@ test('the declarations compile in ES modules and in CommonJS', async () => {
   const program = `${IMPORTS} void startCluster().then(async (cluster) => { ${RUN_POD}
     // @ts-expect-error
     await pods.create({ spec: { contaners: 3 } });
-  });`;
+  });
+  import { simulate } from 'troupe/lab';
+  void simulate({ scenario: { faults: [{ type: 'node-kill', target: 'n1', duration: '1m' }] } });
+  // @ts-expect-error
+  void simulate({ scenario: { faults: [{ type: 'node-kill', percent: 1 }] } });`;
   for (const file of files) await write(file, program);
   const options = '--noEmit --strict --module node16 --lib esnext --types node --typeRoots'.split(' ');
   expect(await node(join(MODULES, 'typescript/bin/tsc'), ...options, join(MODULES, '@types'), ...files)).toBe(

@@ -1,6 +1,7 @@
 // The scenario parser: defaults, short forms, and errors with file, line and path.
+import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
-import { defaultScenario, parseScenario } from '../../../lab/scenarios/parse.ts';
+import { defaultScenario, INVARIANT_FIELDS, parseScenario } from '../../../lab/scenarios/parse.ts';
 import { FAULT_FIELDS } from '../../../lab/scenarios/step-schema.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
@@ -67,6 +68,13 @@ test('fills in defaults, expands short forms and converts durations', () => {
 
 test('the default scenario checks availability and convergence', () => {
   expect(defaultScenario().invariants.map(({ type }) => type)).toEqual(['service-available', 'converges']);
+});
+
+test('the reference has a valid example, and lists every fault and invariant', () => {
+  const page = readFileSync('docs/reference/scenarios.md', 'utf8');
+  expect(parseScenario(/```yaml\n(.*?)```/s.exec(page)![1]!).name).toBe('upgrade');
+  const types = Object.keys({ ...FAULT_FIELDS, ...INVARIANT_FIELDS });
+  expect(types.filter((type) => !page.includes(`\n| \`${type}\` |`))).toEqual([]);
 });
 
 test.each([

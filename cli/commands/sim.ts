@@ -1,0 +1,50 @@
+// `troupe sim`: tests an application against faults in a deterministic simulation.
+import type { Command } from 'commander';
+import type { CommandDefinition } from '../command.ts';
+import { UsageError } from '../errors.ts';
+import { POINT_FORMS } from '../point-in-time.ts';
+import { declareInputs, declareModulesAndReport, ERROR_EXIT_CODE } from '../sim/flags.ts';
+import { deliver, prepareOutput } from '../sim/output.ts';
+import { replayFile } from '../sim/replay.ts';
+import { DEFAULT_SEEDS, runSeeds, type SimFlags } from '../sim/run-seeds.ts';
+
+const EXAMPLES = `
+Examples:
+  troupe sim run -f app/
+  troupe sim run -f app/ --scenario node-loss.yaml --seeds 200 --report out/
+  troupe sim run --from-cluster --as-of 10m
+  troupe sim replay out/seed-17.json`;
+
+function declare(sim: Command): void {
+  sim.argument('[words...]').usage('COMMAND [options]').addHelpText('after', EXAMPLES);
+  const run = sim
+    .command('run')
+    .description('Run manifests through a scenario, or through a default mix of faults');
+  declareInputs(run)
+    .option('--seeds <number>', `number of seeds (default: ${DEFAULT_SEEDS}, or 1 with --seed)`)
+    .option('--seed <number>', 'first seed (default: 1)')
+    .option('--workers <number>', 'number of seeds to run in parallel (default: one per core)')
+    .option('--no-shrink', 'report failures with all their faults')
+    .option('--from-cluster', "copy a running cluster's objects and nodes, without Secret values")
+    .option('--as-of <point>', `copy the cluster as it was at ${POINT_FORMS}`);
+  const replay = sim.command('replay').description('Repeat a recorded run exactly').argument('<file>');
+  for (const verb of [run, replay]) {
+    declareModulesAndReport(verb)
+      .option('-o, --output <format>', 'output format: json or junit')
+      .addHelpText('after', EXAMPLES);
+  }
+}
+
+export const command: CommandDefinition<SimFlags> = {
+  declare,
+  errorExitCode: () => ERROR_EXIT_CODE,
+  async run(session, [verb, path], flags) {
+    if (verb !== 'run' && verb !== 'replay') {
+      const problem = verb === undefined ? 'a command is required' : `unknown command "${verb}"`;
+      throw new UsageError(`${problem}: use run or replay`, 'sim');
+    }
+    await prepareOutput(flags);
+    const report = verb === 'run' ? await runSeeds(session, flags) : await replayFile(session, path!, flags);
+    return deliver(session, report, flags);
+  },
+};

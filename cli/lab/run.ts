@@ -1,0 +1,97 @@
+// `troupe lab run`: runs one seed of a scenario on the lab that is up, or on a temporary one.
+import { timeLabel } from '../../dashboard/timeline/axis.ts';
+import type { RunResult } from '../../lab/engine/result.ts';
+import { foundLab } from '../../lab/machines/founding.ts';
+import { needsRoot, raiseLab, readLab } from '../../lab/machines/lab.ts';
+import { placesOf } from '../../lab/machines/plan.ts';
+import { LeaseClient } from '../../lab/machines/scenario/lease-client.ts';
+import { checkHealthy, cleanupOf, runOnMachines } from '../../lab/machines/scenario/machine-run.ts';
+import { MachineWorld } from '../../lab/machines/scenario/machine-world.ts';
+import { checkMachineSupport } from '../../lab/machines/scenario/support.ts';
+import { needsWhole } from '../../lab/machines/whole.ts';
+import { singleRunReport } from '../../lab/reports/build.ts';
+import { UsageError } from '../errors.ts';
+import type { Session } from '../session.ts';
+import { firstSeed, type RunFlags } from '../sim/flags.ts';
+import { type Inputs, readInputs } from '../sim/inputs.ts';
+import { deliver, prepareOutput } from '../sim/output.ts';
+import { moduleLoader, requireOwn } from '../sim/user-modules.ts';
+import { Progress } from '../up/progress.ts';
+import { imagesOf, type LabFlags, needsSame, wishesOf } from './flags.ts';
+
+type Flags = LabFlags & RunFlags;
+
+export async function runLabScenario(session: Session, names: string[], flags: Flags): Promise<number> {
+  if (names.length > 0) throw new UsageError(`unexpected arguments: ${names.join(' ')}`, 'lab run');
+  if (!flags.scenario) throw new UsageError('lab run needs --scenario', 'lab run');
+  if (flags.nodes ?? flags.hosts)
+    throw new UsageError('set nodes and hosts in spec.cluster of the scenario', 'lab run');
+  const startedAt = session.clock.monotonic();
+  const inputs = await readInputs(session, flags);
+  const { scenario } = inputs;
+  await prepareOutput(flags);
+  const warnings = [...inputs.warnings];
+  if (scenario.images.length > 0) warnings.push('spec.images has no effect, because the containers are real');
+  const result = await runInLab(session, inputs, flags, warnings).catch((error: unknown) => {
+    throw inputs.explain(error);
+  });
+  const elapsedMs = session.clock.monotonic() - startedAt;
+  return deliver(
+    session,
+    singleRunReport(result, { scenario, world: 'machines', elapsedMs, warnings }),
+    flags,
+  );
+}
+
+async function runInLab(
+  session: Session,
+  { objects, scenario }: Inputs,
+  flags: Flags,
+  warnings: string[],
+): Promise<RunResult> {
+  const { clock } = session;
+  const { signal, stderr } = session.io;
+  checkMachineSupport(scenario);
+  const seed = firstSeed(flags);
+  const images = imagesOf(flags);
+  const { definitions, invariants } = moduleLoader(flags.module ?? [])();
+  const topology = {
+    ...flags,
+    nodes: `${scenario.cluster.nodes.length}`,
+    hosts: `${scenario.cluster.hosts}`,
+  };
+  const wishes = wishesOf(session, topology);
+  needsRoot();
+  const existing = readLab(wishes.directory);
+  if (existing) {
+    needsWhole(existing);
+    needsSame(existing, wishes, topology);
+    checkHealthy(existing);
+  }
+  const progress = new Progress(stderr, clock);
+  const plan = existing ?? (await foundLab(wishes, clock));
+  await using leases = new LeaseClient(plan, !existing);
+  if (!existing) await raiseLab(plan, images, { clock, progress, signal });
+  await using world = await MachineWorld.open(plan, leases, clock, signal);
+  const library = (): typeof import('../../library/connect.ts') => requireOwn('troupe');
+  const contextFile = placesOf(plan.directory).context;
+  await using _kinds =
+    definitions.length > 0 ? await library().hostKinds({ definitions, contextFile }) : undefined;
+  let step = progress.step('waiting for the manifests to settle');
+  const onPhase = (phase: 'faults' | 'recovery'): void => {
+    step.done();
+    step = progress.step(
+      phase === 'faults' ? `injecting faults for ${timeLabel(scenario.durationMs)}` : 'waiting for recovery',
+    );
+  };
+  const options = { objects, scenario, seed, invariants, signal, onPhase };
+  const cleanUp = existing && cleanupOf(world, options);
+  try {
+    return await runOnMachines(world, options);
+  } finally {
+    step.done();
+    await cleanUp?.().catch((error: Error) =>
+      warnings.push(`the run's objects remain in the lab: ${error.message}`),
+    );
+  }
+}

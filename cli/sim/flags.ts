@@ -1,0 +1,52 @@
+// The flags that `troupe sim` and `troupe lab run` share.
+import type { Command } from 'commander';
+import { several } from '../command.ts';
+import { UsageError } from '../errors.ts';
+import type { FileOptions } from '../manifests.ts';
+
+/** Exit code 1 means that an invariant was violated. */
+export const ERROR_EXIT_CODE = 2;
+
+export interface RunFlags extends FileOptions {
+  readonly scenario?: string;
+  readonly seed?: string;
+  readonly module?: string[];
+  readonly report?: string;
+  readonly output?: string;
+}
+
+export function declareInputs(command: Command): Command {
+  return command
+    .option('-f, --filename <path>', 'manifest file or directory, or - for stdin; may be repeated', several)
+    .option('-R, --recursive', 'read directories recursively')
+    .option('--scenario <file>', 'scenario with the faults and invariants');
+}
+
+export function declareModulesAndReport(command: Command): Command {
+  return command
+    .option(
+      '--module <file>',
+      'TypeScript or JavaScript module that exports invariants or kinds; may be repeated',
+      several,
+    )
+    .option('--report <directory>', 'write HTML, JSON and JUnit reports to this directory')
+    .addHelpText(
+      'after',
+      '\nExit codes: 0 if all checks pass, 1 if one fails, 2 for invalid input or another error.',
+    );
+}
+
+export function integerFlag(
+  flag: string,
+  text: string | undefined,
+  min: number,
+  max: number,
+): number | undefined {
+  if (text === undefined) return undefined;
+  if (/^\d+$/.test(text) && Number(text) >= min && Number(text) <= max) return Number(text);
+  throw new UsageError(`invalid argument "${text}" for "--${flag}" flag: must be in range [${min}-${max}]`);
+}
+
+export function firstSeed({ seed }: RunFlags): number {
+  return integerFlag('seed', seed, 0, 1e15) ?? 1;
+}

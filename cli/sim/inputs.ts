@@ -1,0 +1,99 @@
+// Reads the manifests and the scenario of a run, and adds file and line to errors that the run finds in them.
+import { readFileSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import type { Fork } from '../../lab/fork/fork.ts';
+import { defaultScenario, parseScenario, scenarioDocument } from '../../lab/scenarios/parse.ts';
+import type { Scenario } from '../../lab/scenarios/scenario.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { BUILT_IN } from '../../schemas/kinds.ts';
+import { locate, type Manifest, parseManifests } from '../../schemas/manifest.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { orThrow } from '../../schemas/or-throw.ts';
+import { UsageError } from '../errors.ts';
+import { checkNamespace } from '../manifests.ts';
+import type { Session } from '../session.ts';
+import type { RunFlags } from './flags.ts';
+
+export interface Inputs {
+  readonly objects: readonly KubeObject[];
+  readonly scenario: Scenario;
+  readonly warnings: readonly string[];
+  /** Returns the error as it is shown to the user. */
+  explain(error: unknown): unknown;
+}
+
+/** No server is involved, so these errors are not shown as a server's. */
+export function localError(error: unknown): unknown {
+  return error instanceof TroupeError ? new TroupeError('SETUP', error.message, { cause: error }) : error;
+}
+
+const identity = ({ kind, metadata }: KubeObject): string =>
+  `${kind}/${metadata?.namespace ?? 'default'}/${metadata?.name}`;
+
+/** A manifest replaces the forked object of the same name. */
+export async function readInputs(session: Session, flags: RunFlags, fork?: Fork): Promise<Inputs> {
+  try {
+    const { scenario, document } = await readScenario(session, flags.scenario, fork);
+    const warnings = [...(fork?.warnings ?? [])];
+    const manifests = await readManifests(session, flags, warnings);
+    const given = manifests.map(({ value }) => inNamespace(session, value as KubeObject));
+    const replaced = new Set(given.map(identity));
+    const forked = fork?.objects.filter((object) => !replaced.has(identity(object))) ?? [];
+    const objects = [...forked, ...given];
+    if (objects.length === 0) throw new UsageError('no objects to test: pass manifests with -f');
+    const explain = (error: unknown): unknown => {
+      if (!(error instanceof TroupeError)) return error;
+      const { objectIndex: index, causes } = error.details;
+      const source = typeof index === 'number' ? manifests[index - forked.length] : causes && document;
+      return localError(source ? locate(error, source) : error);
+    };
+    return { objects, scenario, warnings, explain };
+  } catch (error) {
+    throw localError(error);
+  }
+}
+
+async function readScenario(
+  { io }: Session,
+  path: string | undefined,
+  fork?: Fork,
+): Promise<{ scenario: Scenario; document?: Manifest }> {
+  const nodes = fork?.nodes;
+  if (path === undefined) return { scenario: defaultScenario({ nodes }) };
+  const [source, ...others] = await io.sources(path, false);
+  if (!source || others.length > 0)
+    throw new UsageError(`--scenario must be a file, but "${path}" is a directory`);
+  const { text, name } = source;
+  const readFile = (file: string): string => readFileSync(resolve(dirname(name), file), 'utf8');
+  return { scenario: parseScenario(text, name, { readFile, nodes }), document: scenarioDocument(text, name) };
+}
+
+/** Scenarios may share a directory with the manifests. */
+async function readManifests({ io }: Session, flags: RunFlags, warnings: string[]): Promise<Manifest[]> {
+  const manifests: Manifest[] = [];
+  for (const path of flags.filename ?? []) {
+    for (const { text, name } of await io.sources(path, flags.recursive === true)) {
+      for (const manifest of orThrow(parseManifests(text, name))) {
+        const { apiVersion, kind, metadata } = (manifest.value ?? {}) as Partial<KubeObject>;
+        if (apiVersion === 'lab.troupe.dev/v1') {
+          if (kind === 'Scenario' && !flags.scenario)
+            warnings.push(`${name} is not used: pass it with --scenario`);
+          continue;
+        }
+        for (const [field, value] of Object.entries({ apiVersion, kind, 'metadata.name': metadata?.name })) {
+          if (typeof value !== 'string')
+            throw new UsageError(`${name}:${manifest.lineOf(field)}: ${field}: must be a string`);
+        }
+        manifests.push(manifest);
+      }
+    }
+  }
+  return manifests;
+}
+
+function inNamespace(session: Session, object: KubeObject): KubeObject {
+  const { namespace } = session.globals;
+  checkNamespace(session, object);
+  if (!namespace || BUILT_IN.of(object)?.namespaced === false) return object;
+  return { ...object, metadata: { ...object.metadata, namespace } };
+}

@@ -1,0 +1,81 @@
+// Prints a report, and writes its files.
+import { access, constants, mkdir, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { htmlReport } from '../../dashboard/report/html-report.tsx';
+import { timeLabel } from '../../dashboard/timeline/axis.ts';
+import { junitReport } from '../../lab/reports/junit.ts';
+import {
+  exampleTitle,
+  failureTitle,
+  hitsText,
+  type Report,
+  shortList,
+  verdictText,
+} from '../../lab/reports/report.ts';
+import { UsageError } from '../errors.ts';
+import { documentText } from '../print/output.ts';
+import { oneLine } from '../print/table.ts';
+import { alignTabs, TABLE_TABS } from '../print/tabs.ts';
+import type { Session } from '../session.ts';
+import type { RunFlags } from './flags.ts';
+
+const FORMATS = { json: (report: Report): string => documentText(report, 'json'), junit: junitReport };
+
+/** Fails before the run if its report could not be delivered. */
+export async function prepareOutput({ output, report }: RunFlags): Promise<void> {
+  if (output !== undefined && !Object.hasOwn(FORMATS, output)) {
+    throw new UsageError(`invalid argument "${output}" for "--output" flag: must be json or junit`);
+  }
+  if (report === undefined) return;
+  try {
+    await mkdir(report, { recursive: true });
+    await access(report, constants.W_OK);
+  } catch (error) {
+    throw new UsageError(`cannot write to the report directory "${report}": ${(error as Error).message}`);
+  }
+}
+
+/** Resolves to the exit code. */
+export async function deliver(session: Session, report: Report, flags: RunFlags): Promise<number> {
+  const format = FORMATS[flags.output as keyof typeof FORMATS] ?? terminalReport;
+  session.io.stdout.write(format(report));
+  if (flags.report !== undefined) {
+    const files = { 'report.html': htmlReport, 'report.json': FORMATS.json, 'junit.xml': junitReport };
+    for (const [name, render] of Object.entries(files))
+      await writeFile(join(flags.report, name), render(report));
+    session.warn(`Report: ${join(flags.report, 'report.html')}`);
+  }
+  return report.passed ? 0 : 1;
+}
+
+export function terminalReport(report: Report): string {
+  const { scenario, passed, seeds, faults, failures, warnings, elapsedMs } = report;
+  const rows = faults.map((fault) =>
+    [
+      fault.name ?? fault.type,
+      `${fault.runs}/${seeds.length}`,
+      `${fault.hits}`,
+      hitsText(fault) || 'never hit',
+    ]
+      .map(oneLine)
+      .join('\t'),
+  );
+  const table = alignTabs(['FAULT\tSEEDS\tHITS\tAFFECTED', ...rows].join('\n'), TABLE_TABS).split('\n');
+  const trace = seeds.length === 1 && seeds[0]!.traceHash ? `, trace ${seeds[0]!.traceHash}` : '';
+  const paragraphs = [
+    rows.length > 0 ? table : [],
+    ...failures.map((failure) => [
+      `VIOLATED ${failureTitle(failure)}`,
+      ...(failure.seeds.length > 1 ? [`  ${failure.seeds.length} seeds: ${shortList(failure.seeds)}`] : []),
+      `  ${exampleTitle(failure)}:`,
+      ...failure.example.explanation.map((line) => `    ${line}`),
+      ...(failure.repeat ? [`  To repeat it: ${failure.repeat}`] : []),
+    ]),
+    warnings.map((warning) => `Warning: ${warning}`),
+    [`${passed ? 'PASS' : 'FAIL'} ${scenario}: ${verdictText(report)} in ${timeLabel(elapsedMs)}${trace}`],
+  ];
+  return paragraphs
+    .filter((lines) => lines.length > 0)
+    .map((lines) => `${lines.map(oneLine).join('\n')}\n`)
+    .join('\n');
+}

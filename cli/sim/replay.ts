@@ -1,0 +1,51 @@
+// `troupe sim replay`: repeats the run in a replay file and compares its trace with the recorded one.
+import { readFile } from 'node:fs/promises';
+import type { ReplayFile } from '../../lab/engine/result.ts';
+import { singleRunReport } from '../../lab/reports/build.ts';
+import type { Report } from '../../lab/reports/report.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import { UsageError } from '../errors.ts';
+import type { Session } from '../session.ts';
+import { Progress } from '../up/progress.ts';
+import type { RunFlags } from './flags.ts';
+import { WorkerPool } from './worker-pool.ts';
+
+export async function replayFile(session: Session, path: string, flags: RunFlags): Promise<Report> {
+  const { io, clock } = session;
+  const startedAt = clock.monotonic();
+  const file = await readReplay(path);
+  const needed = [...file.requires.kinds, ...file.requires.invariants];
+  if (needed.length > 0 && !flags.module)
+    throw new UsageError(`${path} needs --module for: ${needed.join(', ')}`);
+  await using pool = new WorkerPool(1, flags.module ?? [], io);
+  const progress = new Progress(io.stderr, clock).step('replaying');
+  const [result] = await pool
+    .map([file], (_, run) => run({ type: 'replay', file }))
+    .catch((error: unknown) => {
+      throw error instanceof TroupeError ? new UsageError(`${path}: ${error.message}`) : error;
+    })
+    .finally(() => progress.done());
+  if (!result!.divergence) session.warn('The trace matches the recording.');
+  const elapsedMs = clock.monotonic() - startedAt;
+  return singleRunReport(result!, { scenario: file.scenario, world: 'simulation', elapsedMs, warnings: [] });
+}
+
+async function readReplay(path: string): Promise<ReplayFile> {
+  const text = await readFile(path, 'utf8').catch((error: Error) => {
+    throw new UsageError(`cannot read ${path}: ${error.message}`);
+  });
+  try {
+    const file = JSON.parse(text) as ReplayFile;
+    const lists = [
+      file.objects,
+      file.skip,
+      file.scenario.steps,
+      file.requires.kinds,
+      file.requires.invariants,
+    ];
+    if (file.kind === 'Replay' && lists.every(Array.isArray)) return file;
+  } catch {
+    // The parser's message would quote the file, which could be a Secret.
+  }
+  throw new UsageError(`${path} is not a replay file: use a seed-N.json that troupe sim run --report wrote`);
+}

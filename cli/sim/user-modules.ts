@@ -1,0 +1,60 @@
+// Loads the user's invariants and kinds from TypeScript or JavaScript modules.
+import { existsSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { dirname, relative, resolve, sep } from 'node:path';
+import type { Jiti, TransformOptions } from 'jiti';
+import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
+import { UsageError } from '../../daemon/usage-error.ts';
+import { type Invariant, isInvariant } from '../../lab/engine/user-invariants.ts';
+import { ownFile } from '../../messaging/system/own-files.ts';
+
+/** Resolves as this package does. The command uses it to run users' code on the library that the code imports. */
+export const requireOwn: NodeJS.Require = createRequire(ownFile('package.json'));
+
+/** These resolve to this package's copies, so that a module also works outside a project. */
+const PROVIDED = ['troupe', 'troupe/lab', 'xstate', 'io-ts'];
+
+export interface UserCode {
+  readonly definitions: readonly ActorDefinition[];
+  readonly invariants: readonly Invariant[];
+}
+
+const isKind = (value: unknown): value is ActorDefinition => !!(value as ActorDefinition | undefined)?.crd;
+
+/** Each call of the result evaluates the user's files again, so that no run sees the variables of another. */
+export function moduleLoader(paths: readonly string[]): () => UserCode {
+  if (paths.length === 0) return () => ({ definitions: [], invariants: [] });
+  const { createJiti } = requireOwn('jiti') as typeof import('jiti');
+  const compiler = createJiti(resolve(paths[0]!), { fsCache: false });
+  const compiled = new Map<string, string>();
+  const transform = (options: TransformOptions): { code: string } => {
+    const file = options.filename!;
+    if (!compiled.has(file)) compiled.set(file, compiler.transform(options));
+    return { code: compiled.get(file)! };
+  };
+  const virtualModules = Object.fromEntries(PROVIDED.map((name) => [name, requireOwn(name)]));
+  const jiti = createJiti(resolve(paths[0]!), { fsCache: false, transform, virtualModules });
+  const own = new Set(Object.keys(jiti.cache));
+  return () => {
+    for (const file of Object.keys(jiti.cache).filter((name) => !own.has(name))) {
+      const isDependency = relative(dirname(paths[0]!), file).split(sep).includes('node_modules');
+      if (!isDependency) delete jiti.cache[file];
+    }
+    const values = [...new Set(paths.flatMap((path) => exportsOf(jiti, path)))];
+    return { definitions: values.filter(isKind), invariants: values.filter(isInvariant) };
+  };
+}
+
+function exportsOf(jiti: Jiti, path: string): unknown[] {
+  if (!existsSync(path)) throw new UsageError(`the module "${path}" does not exist`);
+  let values: unknown[];
+  try {
+    values = Object.values(jiti(resolve(path))).flat();
+  } catch (error) {
+    const { message = String(error), stack = '' } = (error ?? {}) as Partial<Error>;
+    const line = /^:\d+/.exec(stack.split(resolve(path))[1] ?? '')?.[0] ?? '';
+    throw new UsageError(`cannot load ${path}${line}: ${message}`);
+  }
+  if (values.some((value) => isKind(value) || isInvariant(value))) return values;
+  throw new UsageError(`${path} exports no result of always(), eventually() or defineKind()`);
+}

@@ -1,0 +1,133 @@
+// `troupe lab run` on real machines: verdicts from real requests, every supported fault, and leases that end by
+// themselves.
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { programPath } from '../../daemon/roles.ts';
+import { statesOf } from '../../lab/machines/lab.ts';
+import { MACHINE_FAULTS } from '../../lab/machines/scenario/support.ts';
+import type { Report } from '../../lab/reports/report.ts';
+import type { ScenarioSpec } from '../../lab/scenarios/spec.ts';
+import { type SpecLab, startLab } from '../support/lab.ts';
+import { troupe } from '../support/real-cluster.ts';
+
+const EXAMPLES = resolve(import.meta.dirname, '../../examples/simulation');
+const work = mkdtempSync('/tmp/troupe-lab-run-');
+let lab: SpecLab;
+
+jest.setTimeout(180_000);
+beforeAll(async () => {
+  lab = await startLab('--nodes', '2', '--image', 'nginx');
+});
+afterAll(async () => {
+  rmSync(work, { recursive: true });
+  expect(await lab?.remove()).toEqual([]);
+});
+
+function commandLine(manifest: string, spec: ScenarioSpec): string[] {
+  const file = join(work, 'scenario.json');
+  const header = { apiVersion: 'lab.troupe.dev/v1', kind: 'Scenario', metadata: { name: 'real' } };
+  writeFileSync(file, JSON.stringify({ ...header, spec: { cluster: { nodes: 2, hosts: 1 }, ...spec } }));
+  return [
+    'lab',
+    'run',
+    '-f',
+    join(EXAMPLES, manifest),
+    '--scenario',
+    file,
+    '--name',
+    lab.name,
+    '--directory',
+    lab.plan.directory,
+  ];
+}
+
+async function run(exitCode: number, words: string[]): Promise<Report> {
+  const result = await troupe([...words, '-o', 'json']);
+  if (result.code !== exitCode) throw new Error(`exit code ${result.code}\n${result.stdout}${result.stderr}`);
+  return JSON.parse(result.stdout);
+}
+
+const faultyMachines = (): string =>
+  statesOf(lab.plan)
+    .filter(
+      ({ power, cuts, slow, paused, clockOffsetMs }) =>
+        power !== 'on' || cuts.length || slow || paused || clockOffsetMs,
+    )
+    .map(({ name }) => name)
+    .join();
+
+const NODE_LOSS: ScenarioSpec = {
+  duration: '7s',
+  faults: [{ type: 'node-kill' }, { type: 'message-loss', percent: 2 }],
+  invariants: [{ type: 'service-available', service: 'shop', maxGap: '3s' }],
+};
+
+test('one replica fails the loss of its node, and the run cleans up', async () => {
+  const report = await run(1, commandLine('single.yaml', NODE_LOSS));
+  expect(report.seeds[0]!.violation).toMatchObject({
+    invariant: 'service-available',
+    subject: 'Service default/shop',
+  });
+  expect(faultyMachines()).toBe('');
+  expect((await lab.client.list('deployments')).items).toEqual([]);
+});
+
+test('spread replicas pass it', async () => {
+  const report = await run(0, commandLine('spread.yaml', NODE_LOSS));
+  expect(report.faults.map(({ hits }) => hits)).toEqual([1, 1]);
+  expect(
+    report.passingExample!.timeline.pods.flatMap(({ spans }) => spans.map(({ state }) => state)),
+  ).toContain('NotServing');
+});
+
+test('all other faults hit and heal, also when they overlap', async () => {
+  const types = MACHINE_FAULTS.filter((type) => type !== 'node-kill' && type !== 'message-loss');
+  const fields: Record<string, object> = {
+    'container-kill': { at: '0s' },
+    'pod-kill': { at: '0s' },
+    'node-drain': { at: '0s', duration: '1s' },
+    'store-restart': { at: '3s' },
+    'clock-skew': { at: '2s', offset: '5s' },
+  };
+  const faults = types.map((type) => ({ type, ...(fields[type] ?? { at: '2s' }) }));
+  const report = await run(
+    0,
+    commandLine('spread.yaml', { duration: '5s', faults, invariants: [{ type: 'converges', within: '2m' }] }),
+  );
+  expect(report.faults.filter(({ hits }) => hits > 0).map(({ type }) => type)).toEqual(types);
+  expect(faultyMachines()).toBe('');
+});
+
+test('a lease expires while the runner is frozen, and all end when it is killed', async () => {
+  const faults: ScenarioSpec['faults'] = [
+    { type: 'node-drain', target: 'n1' },
+    { type: 'partition', target: 'n1' },
+    { type: 'node-kill', target: 'n1' },
+    { type: 'node-pause', target: 'n2', at: '1s', duration: '2s' },
+  ];
+  const runner = spawn(process.execPath, [
+    programPath(),
+    ...commandLine('single.yaml', { duration: '1h', faults, invariants: [] }),
+  ]);
+  // The lease server inherits standard error, which therefore closes when both have exited.
+  const closed = once(runner.stderr.resume(), 'close');
+  const untilFaulty = async (names: string): Promise<void> => {
+    for (let left = 600; left > 0 && faultyMachines() !== names; left -= 1) await sleep(100);
+    expect(faultyMachines()).toBe(names);
+  };
+  const node = lab.client.resource('nodes').ref('n1');
+  try {
+    await untilFaulty('n1,n2');
+    runner.kill('SIGSTOP');
+    await untilFaulty('n1');
+    expect((await node.get()).spec?.unschedulable).toBe(true);
+  } finally {
+    runner.kill('SIGKILL');
+    await closed;
+  }
+  expect(faultyMachines()).toBe('');
+  expect((await node.get()).spec?.unschedulable).toBeUndefined();
+});

@@ -1,0 +1,193 @@
+// `troupe sim` from the installed package, without root or other programs: the guide, exit codes, modules and reports.
+import { execFile } from 'node:child_process';
+import { chmodSync, copyFileSync, cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { silentTrace, startCluster, startNatsServer, systemClock, systemRandom } from 'troupe';
+import type { Report } from '../../lab/reports/report.ts';
+import { launchBrowser, openPage } from '../support/browser.ts';
+import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
+
+const NOBODY = 65_534;
+const HEADER =
+  'apiVersion: lab.troupe.dev/v1\nkind: Scenario\nmetadata: {name: short}\nspec:\n  duration: 20s\n';
+
+let installed: InstalledPackage;
+const at = (name: string): string => join(installed.directory, name);
+const read = (name: string): string => readFileSync(at(name), 'utf8');
+const write = (name: string, text: string): void => writeFileSync(at(name), text);
+
+jest.setTimeout(180_000);
+beforeAll(async () => {
+  installed = await installPackage();
+  chmodSync(dirname(installed.directory), 0o755);
+  chmodSync(installed.directory, 0o777);
+  // Node.js may be installed in root's home directory.
+  copyFileSync(process.execPath, at('node'));
+  cpSync(at('node_modules/troupe/examples/simulation'), installed.directory, { recursive: true });
+  write('short.yaml', `${HEADER}  faults: [{type: pod-kill}]`);
+}, INSTALL_TIMEOUT_MS);
+afterAll(() => installed?.remove());
+
+function troupe(line: string): Promise<{ code: unknown; stdout: string; stderr: string }> {
+  const options = { cwd: installed.directory, uid: NOBODY, gid: NOBODY, env: { PATH: '' } };
+  return new Promise((done) => {
+    execFile(at('node'), [installed.bin, ...line.split(' ')], options, (error, stdout, stderr) =>
+      done({ code: error ? error.code : 0, stdout, stderr }),
+    );
+  });
+}
+
+async function expectExit(code: number, line: string): ReturnType<typeof troupe> {
+  const result = await troupe(line);
+  if (result.code !== code)
+    throw new Error(`troupe ${line} exited with ${result.code}\n${result.stdout}${result.stderr}`);
+  return result;
+}
+
+test('the guide finds, shrinks and fixes three mistakes', async () => {
+  const guide = readFileSync(resolve(import.meta.dirname, '../../docs/guides/simulation.md'), 'utf8');
+  const verdicts: string[] = [];
+  let printed = '';
+  for (const [, language, block = ''] of guide.matchAll(/```(\w+)\n(.*?)```/gs)) {
+    if (language === 'yaml') expect(read(`${/name: ([\w-]+)/.exec(block)![1]}.yaml`)).toBe(block);
+    // Seeds and times change with Troupe's own messages.
+    if (language === 'text')
+      for (const phrase of block.match(/VIOLATED.*|shrunk to \d+/g)!) expect(printed).toContain(phrase);
+    if (language === 'diff') {
+      const [before, after] = [/(?<=^-).*/gm, /(?<=^\+).*/gm].map((side) => block.match(side)!.join('\n'));
+      write('payment.ts', read('payment.ts').replace(before!, after!));
+    }
+    if (language !== 'sh') continue;
+    const [, line, verdict] = /^troupe (.*?) +# (fails|passes)/.exec(block)!;
+    const isReplay = line!.includes('replay');
+    const { stdout, stderr } = await expectExit(
+      verdict === 'fails' ? 1 : 0,
+      isReplay ? /sim replay .*/.exec(printed)![0] : line!,
+    );
+    if (isReplay) expect(stderr).toContain('The trace matches the recording.');
+    printed = stdout;
+    verdicts.push(verdict!);
+  }
+  expect(verdicts.join(' ')).toBe('fails fails passes fails passes fails passes passes');
+});
+
+test('a seed has the same trace in any process and worker', async () => {
+  const seedsOf = async (flags: string): Promise<Report['seeds']> =>
+    JSON.parse((await expectExit(0, `sim run -f spread.yaml --scenario short.yaml -o json ${flags}`)).stdout)
+      .seeds;
+  const all = await seedsOf('--seeds 3 --workers 1');
+  expect(new Set(all.map(({ traceHash }) => traceHash)).size).toBe(3);
+  expect(await seedsOf('--seed 2 --seeds 2 --workers 2')).toEqual(all.slice(1));
+});
+
+test('errors that only the run finds have their file and line', async () => {
+  write('bad.yaml', read('single.yaml').replace('replicas: 1', 'replicas: many'));
+  write('typo.yaml', `${HEADER}  invariants:\n  - {type: service-available, service: shopp}`);
+  write('broken.ts', 'const one: number = 1;\nthrow new Error("no luck");');
+  for (const [flags, message] of [
+    ['-f bad.yaml', 'bad.yaml:12: spec.replicas: Invalid value'],
+    ['-f single.yaml --scenario typo.yaml', 'typo.yaml:7: spec.invariants[0].service: '],
+    ['-f single.yaml --module broken.ts', 'broken.ts:2: no luck'],
+  ]) {
+    expect((await expectExit(2, `sim run --seeds 1 ${flags}`)).stderr).toContain(message);
+  }
+});
+
+test('nondeterminism in a module fails the run, and its output stays out of the report', async () => {
+  const source = read('node_modules/troupe/examples/simulation/payment.ts');
+  write(
+    'random.ts',
+    `console.log('loaded');\n${source.replace('context.object.spec.cents', 'Math.random()')}`,
+  );
+  write('pay.yaml', `${HEADER}  steps: [{type: send, object: payment/first, event: {type: confirm}}]`);
+  const { stdout } = await expectExit(
+    1,
+    'sim run -f payment.yaml --module random.ts --scenario pay.yaml --seeds 1 -o json',
+  );
+  expect((JSON.parse(stdout) as Report).seeds[0]!.divergence!.message).toContain('charge');
+});
+
+test('--from-cluster simulates the present or the past, and writes nothing', async () => {
+  const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace };
+  const server = await startNatsServer({ directory: at('nats'), name: 'fork', ...ports });
+  try {
+    await using cluster = await startCluster({
+      nodes: 2,
+      nats: { servers: server.url, ...server.credentials },
+    });
+    const deploy = async (file: string): Promise<string> => {
+      await cluster.apply(read(file));
+      return (await cluster.resource('deployments').ref('shop').rollout.untilComplete()).metadata
+        .resourceVersion!;
+    };
+    const [past, present] = [await deploy('single.yaml'), await deploy('spread.yaml')];
+    write('context.json', JSON.stringify({ cluster: 'dev', server: server.url, ...server.credentials }));
+    write(
+      'kill.yaml',
+      `${HEADER}  faults: [{type: node-kill, target: {kind: Pod}}]\n  invariants: [{type: service-available}]`,
+    );
+    const line = 'sim run --from-cluster --context-file context.json --scenario kill.yaml --seeds 1';
+    expect((await expectExit(0, line)).stderr).toContain('and 2 nodes from cluster "dev"');
+    await expectExit(1, `${line} --as-of ${past}`);
+    expect((await cluster.get('deployments', 'shop')).metadata.resourceVersion).toBe(present);
+  } finally {
+    await server.stop();
+  }
+});
+
+test('reports show user text as text and no Secret value, and the page loads nothing', async () => {
+  const markup = '</title><img src=x onerror=alert(1)>&"]]>';
+  const faults = [
+    { type: 'node-kill', name: markup, target: { kind: 'Pod' }, at: '10s' },
+    { type: 'pod-kill', target: 'absent' },
+  ];
+  write(
+    'markup.yaml',
+    `${HEADER.replace('short', JSON.stringify(markup))}  faults: ${JSON.stringify(faults)}`,
+  );
+  write(
+    'secret.yaml',
+    '{apiVersion: v1, kind: Secret, metadata: {name: key}, stringData: {password: hunter22}}',
+  );
+  write(
+    'leak.mjs',
+    `import { always } from 'troupe/lab';
+    const check = (cluster) => cluster.isAvailable('shop') || '\\0' + JSON.stringify(cluster.get('secrets', 'key').data);
+    export default always(${JSON.stringify(markup)}, check, { maxGap: '5s' });`,
+  );
+  const { stdout } = await expectExit(
+    1,
+    'sim run -f single.yaml -f secret.yaml --scenario markup.yaml --module leak.mjs --seeds 2 --report page',
+  );
+  const files = readdirSync(at('page'));
+  expect(files).toEqual(['junit.xml', 'report.html', 'report.json', 'seed-1.json', 'seed-2.json']);
+  for (const text of [stdout, ...files.map((name) => read(`page/${name}`))]) {
+    expect(text).toContain('password');
+    expect(text).not.toMatch(new RegExp(`hunter22|${btoa('hunter22')}`));
+  }
+  expect(stdout).toContain('pod-kill (spec.faults[1]) never hit');
+  expect((await expectExit(2, 'sim replay page/seed-1.json')).stderr).toContain('needs --module');
+
+  const browser = await launchBrowser();
+  try {
+    const url = pathToFileURL(at('page/report.html')).href;
+    const { page, errors, requests } = await openPage(browser, url);
+    expect(await page.locator('h1').textContent()).toBe(`${markup} FAIL`);
+    expect(await page.locator('img, script').count()).toBe(0);
+    const track = (await page.locator('.timeline-track').first().boundingBox())!;
+    for (const label of ['Fault', 'Unavailable', 'Ready but not serving']) {
+      const bar = (await page.getByTitle(`${label} from 10s to 15s`).boundingBox())!;
+      expect((bar.x - track.x) / track.width).toBeCloseTo(2 / 3);
+      expect(bar.width / track.width).toBeCloseTo(1 / 3);
+    }
+    const failureTypes = (xml: string) =>
+      [...new DOMParser().parseFromString(xml, 'text/xml').querySelectorAll('failure, parsererror')].map(
+        (one) => one.getAttribute('type'),
+      );
+    expect(await page.evaluate(failureTypes, read('page/junit.xml'))).toEqual([markup, markup]);
+    expect({ errors, requests }).toEqual({ errors: [], requests: [url] });
+  } finally {
+    await browser.close();
+  }
+});

@@ -1,0 +1,51 @@
+// `troupe sim` and `troupe lab run` refuse bad input with exit code 2, before anything starts.
+import { readFileSync } from 'node:fs';
+import { Rig } from './rig.ts';
+
+const scenario = (fault: string): string =>
+  `apiVersion: lab.troupe.dev/v1\nkind: Scenario\nmetadata: {name: test}\nspec:\n  faults:\n  - ${fault}`;
+const files = {
+  'app.yaml': readFileSync('examples/simulation/single.yaml', 'utf8'),
+  'broken.yaml': 'kind: Pod\n  x: [',
+  'nameless.yaml': 'apiVersion: v1\nkind: Pod\nmetadata: {}',
+  'typo.yaml': scenario('{type: node-kil}'),
+  'acks.yaml': scenario('{type: write-ack-loss}'),
+  'subject.yaml': scenario('{type: serial, steps: [{type: message-loss, subject: node.>}]}'),
+};
+
+let rig: Rig;
+beforeAll(async () => {
+  rig = await Rig.start();
+});
+afterAll(() => rig.stop());
+
+test.each([
+  ['sim', 'a command is required'],
+  ['sim run', 'no objects to test'],
+  ['sim run --seads 3', 'unknown flag: --seads'],
+  ['sim run -f app.yaml --seeds 0', 'invalid argument "0" for "--seeds"'],
+  ['sim run -f app.yaml -o xml', 'invalid argument "xml" for "--output"'],
+  ['sim run -f app.yaml --as-of 5', '--as-of requires --from-cluster'],
+  ['sim run -f app.yaml --report package.json', 'cannot write to the report directory'],
+  ['sim run -f broken.yaml', 'error parsing broken.yaml: line '],
+  ['sim run -f nameless.yaml', 'nameless.yaml:3: metadata.name: '],
+  ['sim run -f app.yaml --scenario typo.yaml', 'typo.yaml:6: spec.faults[0].type: Unsupported value'],
+  ['sim replay', 'missing required argument'],
+  ['sim replay package.json', 'package.json is not a replay file'],
+  ['lab run -f app.yaml', 'lab run needs --scenario'],
+  ['lab run --seeds 3', 'unknown flag: --seeds'],
+  [
+    'lab run -f app.yaml --scenario acks.yaml',
+    'acks.yaml:6: spec.faults[0].type: Forbidden: only troupe sim run supports write-ack-loss',
+  ],
+  [
+    'lab run -f app.yaml --scenario subject.yaml',
+    'subject.yaml:6: spec.faults[0].steps[0].subject: Forbidden',
+  ],
+])('troupe %s', async (line, message) => {
+  expect(await rig.run(line, { files })).toMatchObject({
+    code: 2,
+    out: '',
+    err: expect.stringContaining(`error: ${message}`),
+  });
+});
