@@ -1,6 +1,6 @@
 // `troupe sim` from the installed package, without root or other programs: the guide, exit codes, modules and reports.
 import { execFile } from 'node:child_process';
-import { chmodSync, copyFileSync, cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, copyFileSync, cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { silentTrace, startCluster, startNatsServer, systemClock, systemRandom } from 'troupe';
@@ -123,6 +123,8 @@ test('--from-cluster simulates the present or the past, and writes nothing', asy
     };
     const [past, present] = [await deploy('single.yaml'), await deploy('spread.yaml')];
     write('context.json', JSON.stringify({ cluster: 'dev', server: server.url, ...server.credentials }));
+    chownSync(at('context.json'), NOBODY, NOBODY);
+    chmodSync(at('context.json'), 0o600);
     write(
       'kill.yaml',
       `${HEADER}  faults: [{type: node-kill, target: {kind: Pod}}]\n  invariants: [{type: service-available}]`,
