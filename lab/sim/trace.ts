@@ -103,7 +103,7 @@ export class SimTrace {
     });
   }
 
-  /** `outcome` is what the effect returned or threw. Only its hash is kept. */
+  /** `outcome` has the effect's parameters and result, or its error. Only its hash is kept. */
   effect(host: string, object: ActorRecord['object'], effect: string, outcome: string): void {
     this.#mixText(`${host} ${effect} ${outcome}`);
     const [step, atMs] = [this.#nextStep(), this.#timeline.elapsedMs];

@@ -132,7 +132,7 @@ export class SimWorld extends SimCluster implements LabWorld {
           host,
           scope.object,
           name,
-          await result.then((event) => JSON.stringify(event), String),
+          await result.then((event) => JSON.stringify([params, event]), String),
         );
         await scope.world.clock.sleep(1 + random.below(MAX_EFFECT_MS));
         return result;

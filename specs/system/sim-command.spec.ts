@@ -1,6 +1,14 @@
 // `troupe sim` from the installed package, without root or other programs: the guide, exit codes, modules and reports.
 import { execFile } from 'node:child_process';
-import { chmodSync, chownSync, copyFileSync, cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  copyFileSync,
+  cpSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { silentTrace, startCluster, startNatsServer, systemClock, systemRandom } from 'troupe';
