@@ -106,6 +106,9 @@ function checkPolicy({ spec = {} }: NetworkPolicy, findings: Findings): void {
   const { ingress = [], egress = [], policyTypes = [] } = spec;
   for (const [i, rule] of ingress.entries()) checkRule(`spec.ingress[${i}]`, 'from', rule.from, rule.ports);
   for (const [i, rule] of egress.entries()) checkRule(`spec.egress[${i}]`, 'to', rule.to, rule.ports);
+  for (const [i, type] of policyTypes.entries()) {
+    if (!type) findings.unsupported(`spec.policyTypes[${i}]`, type, ['Ingress', 'Egress']);
+  }
   if (policyTypes.length > 2) {
     findings.invalid('spec.policyTypes', policyTypes, 'may not specify more than two policyTypes');
   }

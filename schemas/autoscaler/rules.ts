@@ -18,6 +18,10 @@ const MAX_PERIOD_SECONDS = 1_800;
 
 export function checkAutoscaler({ spec }: HorizontalPodAutoscaler, findings: Findings): void {
   const { minReplicas = 1, maxReplicas, metrics = [], behavior } = spec!;
+  const { apiVersion = '', kind } = spec!.scaleTargetRef;
+  if (!apiVersion.includes('/') && kind !== 'ReplicationController') {
+    findings.invalid('spec.scaleTargetRef.apiVersion', apiVersion, 'apiVersion must specify API group');
+  }
   if (minReplicas < 0) findings.invalid('spec.minReplicas', minReplicas, NOT_NEGATIVE);
   if (maxReplicas < 1) findings.invalid('spec.maxReplicas', maxReplicas, 'must be greater than 0');
   if (maxReplicas < minReplicas) {

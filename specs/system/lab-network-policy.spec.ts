@@ -214,3 +214,12 @@ test('a node that cannot filter bridged traffic reports it, and flushed rules co
   await lab.on('n1', 'nft', 'flush', 'ruleset', 'inet');
   await expectClients(['far', 'n1']);
 });
+
+test('an egress rule for port 6443 allows the Kubernetes API', async () => {
+  const connect = async (pod: string) =>
+    (await lab.inPod(pod, 'sh', '-c', 'nc -w 1 $KUBERNETES_SERVICE_HOST 443 -e true')) !== undefined;
+  await isolate('near', 'Egress');
+  await expectOnly(['far'], ['near', 'far'], connect);
+  await isolate('near', 'Egress', { ports: [{ port: 6443 }] });
+  await expectOnly(['near', 'far'], ['near', 'far'], connect);
+});

@@ -75,7 +75,9 @@ test('kubectl autoscale scales a Deployment, and an update through autoscaling/v
   const before = await autoscalers().patch('web', {
     spec: { behavior: { scaleDown: { selectPolicy: 'Disabled' } } },
   });
-  await kubectl('patch hpa.v1.autoscaling web -p {"spec":{"targetCPUUtilizationPercentage":70}}');
+  await kubectl(
+    'patch horizontalpodautoscalers.v1.autoscaling web -p {"spec":{"targetCPUUtilizationPercentage":70}}',
+  );
   const { metadata, spec, status } = await autoscalers().get('web');
   expect(spec).toMatchObject({
     behavior: before.spec!.behavior,

@@ -7,8 +7,7 @@ import { hashOf, toToken } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Trace } from '../../../messaging/ports.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import type { Occurrence } from '../registry/definition.ts';
-import { type Involved, remember, SimilarNotes } from './similar-notes.ts';
+import { type Involved, type Occurrence, remember, SimilarNotes } from './similar-notes.ts';
 
 export interface NotesOptions {
   /** Where they are kept. */

@@ -1,6 +1,12 @@
 // What keeps Events readable and few, by the rules of client-go: those that differ in their words only are combined
 // once there are many of them, and one object cannot be written about without end. Pure but for what it remembers.
-import type { Occurrence } from '../registry/definition.ts';
+
+/** A Kubernetes Event to be shown by `describe`. */
+export interface Occurrence {
+  readonly type: 'Normal' | 'Warning';
+  readonly reason: string;
+  readonly message: string;
+}
 
 /** So many different texts within so long, and the next ones become one Event. */
 const MOST_TEXTS = 10;

@@ -12,6 +12,7 @@ import type { CheckStep, State } from '../activation/step.ts';
 import type { AdmissionPlugin } from '../admission/plugin.ts';
 import type { Observe } from '../dispatch/observation.ts';
 import type { Owns, Watch } from '../dispatch/watch.ts';
+import type { Occurrence } from '../events/similar-notes.ts';
 import type { KernelLimits } from '../limits.ts';
 import type { Router, Sender } from '../sharding/router.ts';
 import type { ActorRecord, RecordUpgrade } from '../store/record.ts';
@@ -25,12 +26,7 @@ export interface ActorContext {
   readonly object: KubeObject;
 }
 
-/** A Kubernetes Event to be shown by `describe`. */
-export interface Occurrence {
-  readonly type: 'Normal' | 'Warning';
-  readonly reason: string;
-  readonly message: string;
-}
+export type { Occurrence };
 
 /** The services available to an effect. Effects must be idempotent and leave decisions to the machine. */
 export interface EffectScope {

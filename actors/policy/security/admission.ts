@@ -112,7 +112,8 @@ function admitNamespace(
   }
   if (pods.length > MAX_CHECKED_PODS) {
     warn(
-      `new PodSecurity enforce level only checked against the first ${MAX_CHECKED_PODS} of ${pods.length} existing pods`,
+      `new PodSecurity enforce level only checked against ` +
+        `the first ${MAX_CHECKED_PODS} of ${pods.length} existing pods`,
     );
   }
   if (namesByReasons.size === 0) return;

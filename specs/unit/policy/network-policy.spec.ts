@@ -26,8 +26,8 @@ class RecordingFirewall implements Firewall {
 }
 
 /** One node with a pod, in a namespace with one policy. */
-async function isolatedPod(firewall: Firewall, spec: object = {}) {
-  const { world, host, client, until } = await apiWorld();
+async function isolatedPod(firewall: Firewall, spec: object = {}, maxPayloadBytes?: number) {
+  const { world, host, client, until } = await apiWorld({}, maxPayloadBytes);
   const options = { world: world.of('n1'), cluster: world.cluster, node: 'n1', shards: 64 };
   const drivers = simulatedDrivers(options);
   const reasons: string[] = [];
@@ -54,6 +54,13 @@ test('no container starts while its rules cannot be written', async () => {
   firewall.isBroken = false;
   await clock.advance(30_000);
   expect(await state()).toEqual(['Running', 'False']);
+});
+
+test('a node reports rules that do not fit in a message', async () => {
+  const ports = Array.from({ length: 3_000 }, (_, i) => ({ port: 10_000 + i }));
+  const spec = { ingress: [{ from: [{ podSelector: {} }], ports }] };
+  const { state } = await isolatedPod(new RecordingFirewall(), spec, 140_000);
+  expect(await state()).toEqual(['Pending', 'True']);
 });
 
 test("on another runtime's network the pod runs, and both node and pod report it", async () => {

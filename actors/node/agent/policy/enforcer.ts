@@ -3,6 +3,7 @@
 // on disk, so pods that restart while the cluster is unreachable stay isolated.
 import { decode, encode } from '../../../../messaging/envelope.ts';
 import type { Bus } from '../../../../messaging/ports.ts';
+import { hasCode } from '../../../../schemas/errors.ts';
 import { decodeOrThrow } from '../../../../schemas/or-throw.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
 import { type Isolation, NodePolicies } from '../../../policy/network/protocol.ts';
@@ -40,7 +41,9 @@ export class PolicyEnforcer {
   private saved: NodePolicies | undefined;
   private applied: FirewallRules | undefined;
   private isCheckDue = false;
-  private trouble: string | undefined;
+  private fetchTrouble: string | undefined;
+  private applyTrouble: string | undefined;
+  private reported: string | undefined;
 
   constructor(options: EnforcerOptions) {
     const { clock, limits } = options.scope;
@@ -105,7 +108,18 @@ export class PolicyEnforcer {
 
   private async fetchOnce(): Promise<void> {
     const { scope, wire } = this.options;
-    const policies = decodeOrThrow(NodePolicies, await wire.policies(), "a node's NetworkPolicies");
+    const answer = await wire.policies().catch((error: Error) => {
+      const { message } = error;
+      // An unreachable cluster is normal. Any other failure, such as an answer that is too large, will repeat.
+      this.fetchTrouble = hasCode(error, 'UNAVAILABLE', 'TIMEOUT')
+        ? undefined
+        : `cannot update the rules: ${message}`;
+      this.updateCondition();
+      throw error;
+    });
+    this.fetchTrouble = undefined;
+    this.updateCondition();
+    const policies = decodeOrThrow(NodePolicies, answer, "a node's NetworkPolicies");
     this.policies = policies;
     if (scope.signal.aborted || sameJson({ ...this.saved, revision: policies.revision }, policies)) return;
     try {
@@ -145,10 +159,16 @@ export class PolicyEnforcer {
     }
   }
 
+  private updateCondition(): void {
+    const trouble = this.applyTrouble ?? this.fetchTrouble;
+    if (trouble !== this.reported) this.options.onTrouble(trouble);
+    this.reported = trouble;
+  }
+
   private report(trouble: string | undefined, workers: readonly PodWorker[]): void {
-    const { scope, onTrouble } = this.options;
-    if (trouble !== this.trouble) onTrouble(trouble);
-    this.trouble = trouble;
+    const { scope } = this.options;
+    this.applyTrouble = trouble;
+    this.updateCondition();
     if (trouble === undefined) return;
     for (const worker of workers.filter((one) => !this.warned.has(one))) {
       this.warned.add(worker);
