@@ -129,16 +129,7 @@ export function subjectsOf(cluster: string) {
       drained: (asker: string, uid: string) => `${from(node)}.drained.${toToken(asker)}.${toToken(uid)}`,
     }),
     /** The same, of all nodes: what hosts listen to, and nodes to what is about drains. */
-    fromNodes: {
-      api: `${root}.from.*.api.>`,
-      mailShard: (shard: number) => `${root}.from.*.mail.${shard}.>`,
-      facts: `${root}.from.*.fact.>`,
-      cluster: `${root}.from.*.cluster.*`,
-      tunnel: `${root}.from.*.tunnel`,
-      policies: `${root}.from.*.policies`,
-      drain: `${root}.from.*.drain.*`,
-      drained: (asker: string) => `${root}.from.*.drained.${toToken(asker)}.*`,
-    },
+    fromNodes: fromAnyNode(root),
     fact: (id: ActorId, fact: string) => `${root}.fact.${path(id)}.${fact}`,
     /** `filter` is a key filter such as `pods.default.*`, or `>`. */
     facts: (filter = '>') => `${root}.fact.${filter === '>' ? '>' : `${filter}.>`}`,
@@ -173,6 +164,19 @@ export function subjectsOf(cluster: string) {
     services: `${root}.svc.>`,
     dead: (id: ActorId) => `${root}.dead.${path(id)}`,
     deadAll: `${root}.dead.>`,
+  };
+}
+
+function fromAnyNode(root: string) {
+  return {
+    api: `${root}.from.*.api.>`,
+    mailShard: (shard: number) => `${root}.from.*.mail.${shard}.>`,
+    facts: `${root}.from.*.fact.>`,
+    cluster: `${root}.from.*.cluster.*`,
+    tunnel: `${root}.from.*.tunnel`,
+    policies: `${root}.from.*.policies`,
+    drain: `${root}.from.*.drain.*`,
+    drained: (asker: string) => `${root}.from.*.drained.${toToken(asker)}.*`,
   };
 }
 
