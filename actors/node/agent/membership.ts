@@ -94,13 +94,11 @@ export class Membership {
       this.isHeld = true;
     } else {
       // Of another boot or machine: it would not count even if it stayed in the file.
-      await this.remember({ epoch: undefined }).catch((error) =>
-        scope.trace.log('warn', "failed to save the node's registration", { error: String(error) }),
-      );
+      await this.rememberEpoch(undefined);
     }
     if (podCIDR === undefined) registration.trouble('KubeletNotReady', 'the node has no pod CIDR yet');
-    else this.opening = this.open(podCIDR);
-    this.opening.catch(() => {});
+    // If it fails, `join` tries again and reports the error.
+    else this.opening = this.open(podCIDR).catch(() => {});
     this.described = this.describeRuntime();
     if (this.isHeld) this.options.onChange(false);
     await this.keep();
@@ -176,7 +174,7 @@ export class Membership {
     this.isHeld = true;
     this.isLeaving = false;
     if (isNew) {
-      await this.remember({ epoch });
+      await this.rememberEpoch(epoch);
       onChange(true);
     }
     if (!this.isJoined) {
@@ -196,7 +194,10 @@ export class Membership {
       registration.announce();
       const podCIDR = await registration.podCIDR(object);
       await this.opening;
-      if (podCIDR !== this.openCIDR) await this.open(podCIDR);
+      if (podCIDR !== this.openCIDR) {
+ await this.remember({ podCIDR });
+ await this.open(podCIDR);
+}
       this.onJoined();
     } catch (error) {
       if (signal.aborted) return;
@@ -210,7 +211,6 @@ export class Membership {
 
   private async open(podCIDR: string): Promise<void> {
     await this.options.open(podCIDR);
-    await this.remember({ podCIDR });
     this.openCIDR = podCIDR;
     this.options.registration.trouble('KubeletNotReady', undefined);
   }
@@ -260,6 +260,13 @@ export class Membership {
     return wire.ask('get', id).then(
       () => true,
       () => false,
+    );
+  }
+
+  /** A full disk must not keep the node from taking requests. Without a saved epoch, the next start claims one. */
+  private async rememberEpoch(epoch: number | undefined): Promise<void> {
+    await this.remember({ epoch }).catch((error) =>
+      this.options.scope.trace.log('warn', "failed to save the node's registration", { error: String(error) }),
     );
   }
 
