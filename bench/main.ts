@@ -17,6 +17,7 @@ import { createAcked, podRunningLatency, podsRunningRate } from './pods.ts';
 import { realPodOverhead, realPodsStart } from './real.ts';
 import { growth, hostScaling } from './scaling.ts';
 import { serviceRequests, serviceRules } from './service-rules.ts';
+import { simKernel, simSample } from './simulation.ts';
 import { soak } from './soak.ts';
 import { versusKubernetes } from './versus/index.ts';
 import { volumeWrites } from './volume-writes.ts';
@@ -51,6 +52,8 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'join-time': joinTime,
   'host-memory-10k': hostMemory,
   soak,
+  'sim-kernel': simKernel,
+  'sim-sample': simSample,
   'failover-host': failoverHost,
   'failover-leader': () => failoverLeader('killed'),
   'failover-leader-paused': () => failoverLeader('paused'),

@@ -6,7 +6,7 @@ export interface TimedLine {
   readonly text: string;
 }
 
-const MAX_STEPS = 8;
+const MAX_STEPS = 12;
 const MAX_NAMED_HITS = 3;
 
 /** `1m5.25s`. */
@@ -25,8 +25,10 @@ export function explain(
   const causes = steps
     .filter(({ hits }) => hits > 0)
     .map(stepLine)
-    .sort(byTime)
-    .slice(-MAX_STEPS);
+    .sort(byTime);
+  const omitted = causes.length - MAX_STEPS;
+  if (omitted > 1)
+    causes.splice(0, omitted, { atMs: causes[0]!.atMs, text: `… ${omitted} earlier faults and steps` });
   const verdict = { atMs: violation.atMs, text: `violated ${violation.invariant}: ${violation.message}` };
   return [...[...causes, ...chain].sort(byTime), verdict].map(
     ({ atMs, text }) => `${formatMs(atMs).padStart(10)}  ${text}`,

@@ -125,8 +125,15 @@ test('a pod can be deleted while the disk of its node is full', async () => {
 });
 
 test('an agent that starts on a full disk accepts pods once there is space', async () => {
-  const faults = [{ type: 'disk-full', at: '0s', duration: '5s' }, { type: 'agent-crash', at: '1s', duration: '1s' }];
-  const result = await run(app('web', 0), { cluster: { nodes: 1, hosts: 1 }, faults, steps: [{ type: 'scale', object: 'deployment/web', replicas: 1, at: '6s' }] });
+  const faults = [
+    { type: 'disk-full', at: '0s', duration: '5s' },
+    { type: 'agent-crash', at: '1s', duration: '1s' },
+  ];
+  const result = await run(app('web', 0), {
+    cluster: { nodes: 1, hosts: 1 },
+    faults,
+    steps: [{ type: 'scale', object: 'deployment/web', replicas: 1, at: '6s' }],
+  });
   expect(result.explanation).toEqual([]);
 });
 

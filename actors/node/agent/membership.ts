@@ -195,9 +195,9 @@ export class Membership {
       const podCIDR = await registration.podCIDR(object);
       await this.opening;
       if (podCIDR !== this.openCIDR) {
- await this.remember({ podCIDR });
- await this.open(podCIDR);
-}
+        await this.remember({ podCIDR });
+        await this.open(podCIDR);
+      }
       this.onJoined();
     } catch (error) {
       if (signal.aborted) return;
@@ -266,7 +266,9 @@ export class Membership {
   /** A full disk must not keep the node from taking requests. Without a saved epoch, the next start claims one. */
   private async rememberEpoch(epoch: number | undefined): Promise<void> {
     await this.remember({ epoch }).catch((error) =>
-      this.options.scope.trace.log('warn', "failed to save the node's registration", { error: String(error) }),
+      this.options.scope.trace.log('warn', "failed to save the node's registration", {
+        error: String(error),
+      }),
     );
   }
 
