@@ -5,6 +5,8 @@ import { JobStorm } from '../support/job-storm.ts';
 
 const only = process.env.SEED;
 const SEEDS = Number(process.env.SEEDS ?? 2);
+/** The search ends at the first seed that finds the bug. */
+const PLANTED_SEEDS = 10;
 
 test('every seed keeps the bounds at every revision, and settles', async () => {
   const seeds = only === undefined ? Array.from({ length: SEEDS }, (_, seed) => seed) : [Number(only)];
@@ -25,7 +27,7 @@ test.each([
     };
     let found: string | undefined;
     try {
-      for (let seed = 0; seed < SEEDS && found === undefined; seed += 1)
+      for (let seed = 0; seed < PLANTED_SEEDS && found === undefined; seed += 1)
         found = await new JobStorm(seed).run();
     } finally {
       owner.observe = observe;

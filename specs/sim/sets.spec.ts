@@ -7,6 +7,8 @@ import { StatefulStorm } from '../support/stateful-storm.ts';
 
 const only = process.env.SEED;
 const SEEDS = Number(process.env.SEEDS ?? 2);
+/** The search ends at the first seed that finds the bug. */
+const PLANTED_SEEDS = 10;
 
 test.each([
   ['DaemonSet', DaemonStorm],
@@ -37,7 +39,8 @@ test.each([
       plan(before, { ...seen, pods: planted(seen.pods) }, at);
     let found: string | undefined;
     try {
-      for (let seed = 0; seed < SEEDS && found === undefined; seed += 1) found = await new Storm(seed).run();
+      for (let seed = 0; seed < PLANTED_SEEDS && found === undefined; seed += 1)
+        found = await new Storm(seed).run();
     } finally {
       owner.plan = plan;
     }

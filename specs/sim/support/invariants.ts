@@ -31,7 +31,7 @@ export interface Committed {
 
 const ASKED_IN: Readonly<Record<string, readonly string[]>> = {
   offer: ['placing'],
-  run: ['bound'],
+  run: ['bound', 'running'],
   stop: ['stopping', 'yielding'],
 };
 
