@@ -17,42 +17,46 @@ interface LexerInternals extends Pick<Lexer, 'lex'> {
   pushIndicators(): Lexing<number>;
 }
 
-class LenientLexer extends (Lexer as unknown as new () => LexerInternals) {
-  /** The lines inside brackets can have any indentation. */
-  override *parseFlowCollection(): Lexing {
-    const { indentNext } = this;
-    this.indentNext = 0;
-    const next = yield* super.parseFlowCollection();
-    this.indentNext = indentNext;
-    return next;
-  }
+let LenientLexer: (new () => LexerInternals) | undefined;
 
-  /** So can the lines inside quotes. `\'` is an escape. */
-  override *parseQuotedScalar(): Lexing {
-    const { indentNext } = this;
-    this.indentNext = 0;
-    for (const text of super.parseQuotedScalar()) {
-      yield text.startsWith('"') ? text.replace(/\\./g, (pair) => (pair === "\\'" ? "'" : pair)) : text;
+/** Called on first use, so that importing the library does not load the `yaml` package. */
+const defineLexer = (): (new () => LexerInternals) =>
+  class extends (Lexer as unknown as new () => LexerInternals) {
+    /** The lines inside brackets can have any indentation. */
+    override *parseFlowCollection(): Lexing {
+      const { indentNext } = this;
+      this.indentNext = 0;
+      const next = yield* super.parseFlowCollection();
+      this.indentNext = indentNext;
+      return next;
     }
-    this.indentNext = indentNext;
-    return this.flowLevel > 0 ? 'flow' : 'doc';
-  }
 
-  /** In `[echo, total:]`, the colon is part of the string. */
-  override *parsePlainScalar(): Lexing {
-    if (this.flowLevel === 0) return yield* super.parsePlainScalar();
-    const [marker, text] = [...super.parsePlainScalar()];
-    const colon = /^:[,\]}]/.test(this.peek(2)) ? ':' : '';
-    this.pos += colon.length;
-    yield* [marker!, text + colon];
-    return 'flow';
-  }
+    /** So can the lines inside quotes. `\'` is an escape. */
+    override *parseQuotedScalar(): Lexing {
+      const { indentNext } = this;
+      this.indentNext = 0;
+      for (const text of super.parseQuotedScalar()) {
+        yield text.startsWith('"') ? text.replace(/\\./g, (pair) => (pair === "\\'" ? "'" : pair)) : text;
+      }
+      this.indentNext = indentNext;
+      return this.flowLevel > 0 ? 'flow' : 'doc';
+    }
 
-  /** In `[cat, -]`, the dash is a string. */
-  override *pushIndicators(): Lexing<number> {
-    return this.flowLevel > 0 && /^-[,\]}]/.test(this.peek(2)) ? 0 : yield* super.pushIndicators();
-  }
-}
+    /** In `[echo, total:]`, the colon is part of the string. */
+    override *parsePlainScalar(): Lexing {
+      if (this.flowLevel === 0) return yield* super.parsePlainScalar();
+      const [marker, text] = [...super.parsePlainScalar()];
+      const colon = /^:[,\]}]/.test(this.peek(2)) ? ':' : '';
+      this.pos += colon.length;
+      yield* [marker!, text + colon];
+      return 'flow';
+    }
+
+    /** In `[cat, -]`, the dash is a string. */
+    override *pushIndicators(): Lexing<number> {
+      return this.flowLevel > 0 && /^-[,\]}]/.test(this.peek(2)) ? 0 : yield* super.pushIndicators();
+    }
+  };
 
 /** All scalars in the trees are strings. `lines` learns where each line starts. */
 export function* syntaxTrees(text: string, lines: LineCounter): Generator<Document.Parsed> {
@@ -63,7 +67,7 @@ export function* syntaxTrees(text: string, lines: LineCounter): Generator<Docume
   const parser = new Parser(lines.addNewLine);
   lines.addNewLine(0);
   function* tokens(part: string) {
-    for (const lexeme of new LenientLexer().lex(part)) {
+    for (const lexeme of createLexer().lex(part)) {
       yield* parser.next(lexeme);
       // The composer is recursive, and V8 can abort the process when it compiles a regular expression on a full stack.
       if (parser.stack.length > 2 * MAX_DEPTH) throw new RangeError(TOO_DEEP);
@@ -125,4 +129,9 @@ function isJson(text: string): boolean {
   } catch {
     return false;
   }
+}
+
+function createLexer(): LexerInternals {
+  LenientLexer ??= defineLexer();
+  return new LenientLexer();
 }
