@@ -20,6 +20,8 @@ h3 { margin: 16px 0 8px; font-size: 14px; }
 p { margin: 6px 0; }
 code, pre { font: 12.5px/1.6 ui-monospace, monospace; }
 pre { margin: 12px 0; padding: 10px 14px; border-radius: 6px; background: var(--page); overflow-x: auto; }
+pre { white-space: pre-wrap; text-indent: 14ch hanging each-line; }
+td:first-child { min-width: 12em; }
 table { width: 100%; border-collapse: collapse; }
 th, td { padding: 6px 20px 6px 0; text-align: left; vertical-align: top; }
 th { color: var(--muted); font-size: 12px; }

@@ -7,6 +7,7 @@ import type { Scenario } from '../../lab/scenarios/scenario.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { BUILT_IN } from '../../schemas/kinds.ts';
 import { locate, type Manifest, parseManifests } from '../../schemas/manifest.ts';
+import { labelErrors } from '../../schemas/names.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { UsageError } from '../errors.ts';
@@ -39,7 +40,7 @@ export async function readInputs(session: Session, flags: RunFlags, fork?: Fork)
     const given = manifests.map(({ value }) => inNamespace(session, value as KubeObject));
     const replaced = new Set(given.map(identity));
     const forked = fork?.objects.filter((object) => !replaced.has(identity(object))) ?? [];
-    const objects = [...forked, ...given];
+    const objects = withNamespaces([...forked, ...given]);
     if (objects.length === 0) throw new UsageError('no objects to test: pass manifests with -f');
     const explain = (error: unknown): unknown => {
       if (!(error instanceof TroupeError)) return error;
@@ -89,6 +90,16 @@ async function readManifests({ io }: Session, flags: RunFlags, warnings: string[
     }
   }
   return manifests;
+}
+
+/** Manifests often assume a namespace that exists in their real cluster. */
+function withNamespaces(objects: readonly KubeObject[]): KubeObject[] {
+  const missing = new Set(objects.map(({ metadata }) => metadata.namespace || 'default'));
+  missing.delete('default');
+  for (const { kind, metadata } of objects) if (kind === 'Namespace') missing.delete(metadata.name);
+  // An invalid name is reported for the manifest that uses it.
+  const names = [...missing].filter((name) => typeof name === 'string' && labelErrors(name).length === 0);
+  return [...objects, ...names.map((name) => ({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } }))];
 }
 
 function inNamespace(session: Session, object: KubeObject): KubeObject {

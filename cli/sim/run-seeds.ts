@@ -72,7 +72,7 @@ export async function runSeeds(session: Session, flags: SimFlags): Promise<Repor
       if (shrunk?.divergence)
         runs[runs.indexOf(group.example)] = { ...group.example, divergence: shrunk.divergence };
       const example = shrunk?.violation && !shrunk.divergence ? shrunk : original;
-      const removedFaults = example === shrunk ? example.replay!.skip.length : undefined;
+      const removedFaults = example === shrunk ? faultCount(original) - faultCount(example) : undefined;
       const repeat = (await saveReplay(example, flags)) ?? `add --seed ${example.seed} --seeds 1`;
       return { seeds: group.seeds, example, removedFaults, repeat };
     });
@@ -92,6 +92,8 @@ export async function runSeeds(session: Session, flags: SimFlags): Promise<Repor
     progress.done();
   }
 }
+
+const faultCount = ({ steps }: SimResult): number => steps.filter(({ isFault }) => isFault).length;
 
 async function forkOf(session: Session, flags: SimFlags): Promise<Fork | undefined> {
   const asOf = pointOfFlag('--as-of', flags.asOf, session.clock.now());

@@ -27,6 +27,9 @@ export function ReportView({ report }: { readonly report: Report }): VNode {
       <p class="muted">
         {`${world === 'machines' ? 'Lab machines' : 'Simulation'}: ${verdictText(report)} in ${timeLabel(elapsedMs)}`}
       </p>
+      {failures.map((failure) => (
+        <Failure key={failure.example.seed} failure={failure} />
+      ))}
       {warnings.length > 0 && (
         <section class="card">
           <h2>Warnings</h2>
@@ -35,9 +38,6 @@ export function ReportView({ report }: { readonly report: Report }): VNode {
           ))}
         </section>
       )}
-      {failures.map((failure) => (
-        <Failure key={failure.example.seed} failure={failure} />
-      ))}
       {report.faults.length > 0 && <FaultTable report={report} />}
       {passingExample && (
         <section class="card">

@@ -35,6 +35,7 @@ export interface Report {
 }
 
 const MAX_LISTED = 8;
+const MAX_HITS_WIDTH = 64;
 
 export const hasFailed = ({ violation, divergence }: SeedReport): boolean => !!(violation || divergence);
 
@@ -55,10 +56,9 @@ export function shortList(items: readonly Seed[], limit = MAX_LISTED): string {
 /** What a fault hit most often. */
 export function hitsText({ hitCounts }: Pick<FaultTotal, 'hitCounts'>): string {
   const sorted = Object.entries(hitCounts).sort(([, left], [, right]) => right - left);
-  return shortList(
-    sorted.map(([what, count]) => `${what} (${count})`),
-    3,
-  );
+  const items = sorted.map(([what, count]) => `${what.replace(/^default\//, '')} (${count})`);
+  const limit = [3, 2].find((count) => items.slice(0, count).join().length <= MAX_HITS_WIDTH) ?? 1;
+  return items.slice(0, limit).join(', ') + (items.length > limit ? ', …' : '');
 }
 
 export function failureTitle({ example }: FailureReport): string {

@@ -46,7 +46,8 @@ const RUN_POD = `
 
 const GUIDE = readFileSync(join(MODULES, '../docs/guides/simulation.md'), 'utf8');
 /** The guide's example, and one with a user's kind. */
-const LAB_TESTS = `${/```js\n(.*?)```/s.exec(GUIDE)![1]}
+const LAB_TESTS = `
+${/```js\n(.*?)```/s.exec(GUIDE)![1]}
 import { defineKind } from 'troupe';
 import { UnknownRecord } from 'io-ts';
 import { createMachine } from 'xstate';

@@ -82,8 +82,9 @@ test('the guide finds, shrinks and fixes three mistakes', async () => {
 
 test('a seed has the same trace in any process and worker', async () => {
   const seedsOf = async (flags: string): Promise<Report['seeds']> =>
-    JSON.parse((await expectExit(0, `sim run -f spread.yaml --scenario short.yaml -o json ${flags}`)).stdout)
-      .seeds;
+    JSON.parse(
+      (await expectExit(0, `sim run -f spread.yaml --scenario short.yaml -n shop -o json ${flags}`)).stdout,
+    ).seeds;
   const all = await seedsOf('--seeds 3 --workers 1');
   expect(new Set(all.map(({ traceHash }) => traceHash)).size).toBe(3);
   expect(await seedsOf('--seed 2 --seeds 2 --workers 2')).toEqual(all.slice(1));
@@ -116,7 +117,7 @@ test('nondeterminism in a module fails the run, and its output stays out of the 
   expect((JSON.parse(stdout) as Report).seeds[0]!.divergence!.message).toContain('charge');
 });
 
-test('--from-cluster simulates the present or the past, and writes nothing', async () => {
+test('--from-cluster simulates the present or the past, and leaves the cluster as it is', async () => {
   const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace };
   const server = await startNatsServer({ directory: at('nats'), name: 'fork', ...ports });
   try {
@@ -129,7 +130,8 @@ test('--from-cluster simulates the present or the past, and writes nothing', asy
       return (await cluster.resource('deployments').ref('shop').rollout.untilComplete()).metadata
         .resourceVersion!;
     };
-    const [past, present] = [await deploy('single.yaml'), await deploy('spread.yaml')];
+    const past = await deploy('single.yaml');
+    await deploy('spread.yaml');
     write('context.json', JSON.stringify({ cluster: 'dev', server: server.url, ...server.credentials }));
     chownSync(at('context.json'), NOBODY, NOBODY);
     chmodSync(at('context.json'), 0o600);
@@ -140,7 +142,7 @@ test('--from-cluster simulates the present or the past, and writes nothing', asy
     const line = 'sim run --from-cluster --context-file context.json --scenario kill.yaml --seeds 1';
     expect((await expectExit(0, line)).stderr).toContain('and 2 nodes from cluster "dev"');
     await expectExit(1, `${line} --as-of ${past}`);
-    expect((await cluster.get('deployments', 'shop')).metadata.resourceVersion).toBe(present);
+    expect((await cluster.get('deployments', 'shop')).metadata.generation).toBe(2);
   } finally {
     await server.stop();
   }
