@@ -25,7 +25,8 @@ function warnAboutDuplicates({ env, ports }: Container, path: string, findings: 
   const names = new Set<string>();
   env?.forEach(({ name }, index) => {
     if (names.has(name)) {
-      findings.warn(`${path}.env[${index}]: hides previous definition of ${quote(name)}, which may be dropped when using apply`);
+      const detail = `hides previous definition of ${quote(name)}, which may be dropped when using apply`;
+      findings.warn(`${path}.env[${index}]: ${detail}`);
     }
     names.add(name);
   });

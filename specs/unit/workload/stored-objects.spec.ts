@@ -19,14 +19,14 @@ async function scene(object: KubeObject) {
   await until(world.api.create(object));
   await world.pass(3);
   /** Bypasses validation, to store what an older release would have. */
-  const store = async (plural: string, change: (spec: any) => void) => {
-    const key = `${plural}.default.web`;
+  const store = async (plural: string, change: (spec: any) => void, name = 'web') => {
+    const key = `${plural}.default.${name}`;
     const bucket = await world.network.store('release').bucket('troupe_spec');
     const entry = await until(bucket.get(key));
     const record = decode(entry.value) as any;
     change(record.object.spec);
     await until(bucket.update(key, encode(record), entry.revision));
-    await until(world.api.patch(plural, 'web', { metadata: { labels: { reloaded: 'yes' } } }));
+    await until(world.api.patch(plural, name, { metadata: { labels: { reloaded: 'yes' } } }));
     await world.pass(5);
   };
   const pods = async () => (await podsOf(world)).map(({ metadata }) => metadata.uid);
@@ -56,6 +56,18 @@ test.each(WORKLOADS)('%s: stored zero values cause no rollout', async (plural, m
   await until(api.replace(make({ template: template('httpd') })));
   await world.pass(5);
   expect((await podsOf(world)).map(({ spec }) => spec.containers[0].image)).toEqual(['httpd']);
+});
+
+test('of two stored ReplicaSets that differ only in zero values, the current one stays', async () => {
+  const { world, api, until, store, pods } = await scene(deployment(1, { template: template('httpd') }));
+  const [old] = (await until(api.list('replicasets'))).items;
+  await until(api.replace(deployment(1)));
+  await world.pass(5);
+  const before = await pods();
+  const change = (spec: any) =>
+    Object.assign(spec.template.spec.containers[0], { image: 'nginx', tty: false });
+  await store('replicasets', change, old.metadata.name);
+  expect(await pods()).toEqual(before);
 });
 
 test('a pod with stored zero values can be patched, and its fields stay immutable', async () => {
