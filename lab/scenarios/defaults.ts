@@ -21,17 +21,18 @@ export const DEFAULT_SPEC: ScenarioSpec = {
     },
     {
       type: 'random',
-      count: 3,
+      count: 2,
       steps: [
         { type: 'pod-kill' },
         { type: 'container-kill' },
         { type: 'host-crash', duration: '15s' },
         { type: 'store-outage', duration: '10s' },
-        { type: 'message-loss', percent: 2, duration: '2m' },
-        { type: 'message-duplication', percent: 5, duration: '2m' },
-        { type: 'message-reordering', percent: 5, duration: '2m' },
-        { type: 'write-ack-loss', percent: 2, duration: '2m' },
       ],
     },
+    // These last for the whole phase, so that they hit the recovery from the others.
+    { type: 'message-loss', percent: 1 },
+    { type: 'message-duplication', percent: 2 },
+    { type: 'message-reordering', percent: 2 },
+    { type: 'write-ack-loss', percent: 3 },
   ],
 };

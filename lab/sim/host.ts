@@ -1,5 +1,5 @@
 // A production host in a simulated process.
-import { type RunningHost, startHost } from '../../actors/host.ts';
+import { type RunningHost, type StartHostOptions, startHost } from '../../actors/host.ts';
 import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
 import type { SimCluster } from './cluster.ts';
 import { Member } from './member.ts';
@@ -8,13 +8,12 @@ import { CLUSTER } from './trace.ts';
 
 export class SimHost extends Member {
   running: RunningHost | undefined;
-  readonly #shards: number;
-  readonly #definitions: readonly ActorDefinition[];
+  /** Used from the next start. */
+  settings: Omit<StartHostOptions, 'world' | 'cluster' | 'name'>;
 
   constructor(cluster: SimCluster, name: string, definitions: readonly ActorDefinition[]) {
     super(name, cluster.newProcess.bind(cluster));
-    this.#shards = cluster.shards;
-    this.#definitions = definitions;
+    this.settings = { definitions, limits: { shards: cluster.shards }, defaultStorageClass: true };
   }
 
   override crash(): void {
@@ -42,15 +41,11 @@ export class SimHost extends Member {
   protected boot(process: SimProcess): void {
     const { world } = process;
     const restart = (reason: unknown): void => this.exited(process, reason);
-    const settings = { definitions: this.#definitions, limits: { shards: this.#shards } };
-    startHost({ world, cluster: CLUSTER, name: this.machine, defaultStorageClass: true, ...settings }).then(
-      (running) => {
-        if (this.process !== process) return;
-        this.running = running;
-        const { replaced } = running.kernel;
-        replaced.addEventListener('abort', () => restart(replaced.reason));
-      },
-      restart,
-    );
+    startHost({ world, cluster: CLUSTER, name: this.machine, ...this.settings }).then((running) => {
+      if (this.process !== process) return;
+      this.running = running;
+      const { replaced } = running.kernel;
+      replaced.addEventListener('abort', () => restart(replaced.reason));
+    }, restart);
   }
 }

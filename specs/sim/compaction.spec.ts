@@ -1,60 +1,57 @@
 // A host and a node lag while objects are deleted and their tombstones are compacted. Neither may keep or restore one.
 import { CompactedLog } from '../../actors/kernel/store/compacted-log.ts';
-import { startSimulatedNode } from '../../library/simulated-node.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
-import { KernelWorld, podNamed } from '../support/kernel-world.ts';
+import { podNamed } from '../support/kernel-world.ts';
 import { replaced } from './support/planting.ts';
+import { ScriptedWorld } from './support/scripted-world.ts';
 
 const SEEDS = [0, 1, 2, 3, 4, 5, 6, 7];
-const OPTIONS = { historyRetention: { maxAgeMs: 30_000 }, limits: { tombstoneGraceMs: 5_000 } };
 
 /** Resolves to the places whose pods differ from those that the client left. */
 async function run(seed: number): Promise<string[]> {
   const random = seededRandom(seed);
-  const world = new KernelWorld();
-  const { clock, network, cluster } = world;
-  const [healthy, lagging] = [await world.host('h1', OPTIONS), await world.host('h2', OPTIONS)];
-  const node = await clock.until(
-    startSimulatedNode({ world: world.of('n1'), cluster, node: 'n1', shards: 64 }),
-  );
-  await clock.until(node.agent.ready);
-  const client = world.client();
+  const world = new ScriptedWorld(seed, 1);
+  const { timeline, client } = world;
+  const [healthy, lagging] = [world.simHosts.get('h1')!, world.simHosts.get('h2')!];
+  for (const host of [healthy, lagging]) {
+    host.settings = {
+      historyRetention: { maxAgeMs: 30_000 },
+      limits: { shards: world.shards, tombstoneGraceMs: 5_000 },
+    };
+  }
+  await world.start();
   const uids = new Map<string, string>();
   const create = async (name: string) => {
-    uids.set(name, (await clock.until(client.create(podNamed(name, { nodeName: 'n1' })))).metadata.uid!);
-  };
-  const disconnect = (...names: string[]) => {
-    network.faults = { connected: (name) => !names.includes(name) };
-    network.refresh();
+    uids.set(name, (await timeline.until(client.create(podNamed(name, { nodeName: 'n1' })))).metadata.uid!);
   };
   const names = ['p0', 'p1', 'p2', 'p3', 'p4', 'p5'];
   for (const name of names) await create(name);
   // In odd seeds the partition begins while the pods are starting.
-  await clock.advance(seed % 2 === 0 ? 5_000 : Math.floor(random.next() * 20));
-  disconnect('h2', 'n1');
-  await clock.advance(10_000);
+  await timeline.advance(seed % 2 === 0 ? 5_000 : Math.floor(random.next() * 20));
+  world.partition('h2', 'n1');
+  await timeline.advance(10_000);
   for (const name of names) {
     if (name !== 'p0' && random.next() < 0.3) continue;
-    await clock.until(client.delete('pods', name, { gracePeriodSeconds: 0 }));
+    await timeline.until(client.delete('pods', name, { gracePeriodSeconds: 0 }));
     uids.delete(name);
-    await clock.advance(1_000 + Math.floor(random.next() * 5_000));
+    await timeline.advance(1_000 + Math.floor(random.next() * 5_000));
     if (name !== 'p0' && random.next() < 0.4) await create(name);
   }
-  await clock.advance(50_000);
-  const { bucket, view } = lagging.kernel;
-  expect(await healthy.kernel.bucket.history('pods.default.p0')).toEqual([]);
+  await timeline.advance(50_000);
+  const { bucket, view } = lagging.running!.kernel;
+  expect(await healthy.running!.kernel.bucket.history('pods.default.p0')).toEqual([]);
   // The host that lagged takes over everything, and is the only one that the node can ask.
   healthy.crash();
-  disconnect('n1');
-  await clock.advance(Math.floor(random.next() * 10_000));
-  disconnect();
-  await clock.advance(180_000);
+  world.reconnect('h2');
+  await timeline.advance(Math.floor(random.next() * 10_000));
+  world.reconnect('n1');
+  await timeline.advance(180_000);
   const stored = await Promise.all(names.map((name) => bucket.get(`pods.default.${name}`)));
   const found = {
     store: stored.flatMap((entry) => (entry ? [JSON.parse(Buffer.from(entry.value).toString()).object] : [])),
     view: [...view.all('pods')].map(({ record }) => record.object),
-    list: (await clock.until(client.list('pods'))).items,
-    node: (await clock.until(node.machine.runtime.listPodSandbox())).map(({ uid }) => ({
+    list: (await timeline.until(client.list('pods'))).items,
+    node: (await timeline.until(world.simNodes.get('n1')!.runtime.listPodSandbox())).map(({ uid }) => ({
       metadata: { uid },
     })),
   };

@@ -1,10 +1,13 @@
 // One seed of nodes that vanish and come back, hosts that are cut off, messages that are lost, users who evict; and what
-// must hold at every commit of it. The agents are reduced to their words; hosts, kernel and actors are whole.
+// must hold at every commit of it.
 import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
+import { CLUSTER } from '../../lab/sim/trace.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { Entry } from '../../messaging/ports.ts';
+import { bucketsOf } from '../../messaging/subjects.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { BeatingWorld, conditionOf } from './beating-world.ts';
+import { ScriptedWorld } from '../sim/support/scripted-world.ts';
+import { conditionOf } from './beating-world.ts';
 import { podNamed } from './kernel-world.ts';
 
 const NODES = 7;
@@ -29,7 +32,7 @@ export class LossStorm {
   broken: { readonly invariant: string; readonly detail: string } | undefined;
   private readonly theme: Theme;
   private readonly random;
-  private world!: BeatingWorld;
+  private readonly world: ScriptedWorld;
   private readonly newest = new Map<string, ActorRecord>();
   private lastLetGoAt = Number.NEGATIVE_INFINITY;
   private disturbedSince = Number.POSITIVE_INFINITY;
@@ -38,29 +41,29 @@ export class LossStorm {
 
   constructor(seed: number, theme: Theme) {
     this.theme = theme;
+    this.world = new ScriptedWorld(seed, NODES);
     this.random = seededRandom(`${theme}-${seed}`);
   }
 
   async run(): Promise<void> {
-    this.world = await BeatingWorld.start(NODES, { hosts: 2 });
     const { world, random } = this;
-    world.network.buckets.get('troupe_spec')!.observe('>', {
+    await world.start();
+    world.network.buckets.get(bucketsOf(CLUSTER).objects)!.observe('>', {
       onEntry: (entry) => this.committed(entry),
       onGone: () => {},
     });
     await this.furnish();
-    world.onMessage = () => (random.next() < 0.02 ? 'drop' : 'deliver');
-    world.lose();
+    const endLoss = world.hold({ id: '', type: 'message-loss', percent: 2 });
     for (let round = 0; round < ROUNDS && !this.broken; round += 1) {
       if (this.theme === 'loss') this.strike();
       else await this.evict();
       if (random.next() < 0.1) this.cutOffHost();
-      await world.pass(1 + random.below(15));
+      await world.timeline.advance(1_000 * (1 + random.below(15)));
     }
-    world.onMessage = undefined;
-    world.find(...world.silent);
+    endLoss();
+    world.reconnect(...world.partitioned.keys());
     for (let second = 0; second < SETTLE_SECONDS && !this.broken; second += 10) {
-      await world.pass(10);
+      await world.timeline.advance(10_000);
       if (!this.unsettled()) return;
     }
     const why = this.unsettled();
@@ -75,9 +78,9 @@ export class LossStorm {
       metadata: { name: 'web', namespace: 'default' },
       spec: { minAvailable: KEPT, selector: { matchLabels: { app: 'web' } } },
     };
-    if (this.theme === 'budget') await world.clock.until(world.api.create(budget));
+    if (this.theme === 'budget') await world.timeline.until(world.client.create(budget));
     for (let index = 0; index < PODS; index += 1) await this.create(index);
-    await world.pass(3);
+    await world.timeline.advance(3_000);
   }
 
   private async create(index: number): Promise<void> {
@@ -85,33 +88,33 @@ export class LossStorm {
     const tolerations = [{ key, operator: 'Exists', effect: 'NoExecute', tolerationSeconds: BEARS }];
     const pod = podNamed(`p${index}`, { tolerations, terminationGracePeriodSeconds: 1 });
     pod.metadata.labels = { app: 'web' };
-    await this.world.clock.until(this.world.api.create(pod).catch(() => undefined));
+    await this.world.timeline.until(this.world.client.create(pod).catch(() => undefined));
   }
 
   /** Nodes vanish, one or most of them, and come back. */
   private strike(): void {
     const { world, random } = this;
-    const names = [...world.agents.keys()];
-    const away = names.filter((name) => world.silent.has(name));
+    const names = [...world.simNodes.keys()];
+    const away = names.filter((name) => world.partitioned.has(name));
     const draw = random.next();
-    if (draw < 0.25) world.lose(names[random.below(NODES)]!);
-    else if (draw < 0.35) world.lose(...names.filter(() => random.next() < 0.7));
-    else if (draw < 0.6 && away.length > 0) world.find(away[random.below(away.length)]!);
-    else if (draw < 0.68) world.find(...away);
+    if (draw < 0.25) world.partition(names[random.below(NODES)]!);
+    else if (draw < 0.35) world.partition(...names.filter(() => random.next() < 0.7));
+    else if (draw < 0.6 && away.length > 0) world.reconnect(away[random.below(away.length)]!);
+    else if (draw < 0.68) world.reconnect(...away);
   }
 
   /** Two users at a time, and somebody who makes anew what is missing. */
   private async evict(): Promise<void> {
     const { world, random } = this;
-    const ask = () => world.api.evict(`p${random.below(PODS)}`).catch(() => undefined);
-    await world.clock.until(Promise.all([ask(), ask()]));
+    const ask = () => world.client.evict(`p${random.below(PODS)}`).catch(() => undefined);
+    await world.timeline.until(Promise.all([ask(), ask()]));
     if (random.next() < 0.4) await this.create(random.below(PODS));
   }
 
   private cutOffHost(): void {
     const { world, random } = this;
-    for (const host of ['h1', 'h2']) world.find(host);
-    if (random.next() < 0.7) world.lose(`h${1 + random.below(2)}`);
+    for (const host of ['h1', 'h2']) world.reconnect(host);
+    if (random.next() < 0.7) world.partition(`h${1 + random.below(2)}`);
   }
 
   private check(holds: boolean, invariant: string, detail: string): void {

@@ -1,0 +1,39 @@
+// A simulated world with two hosts, for specs that decide on each fault while they run.
+import type { FaultTarget, WorldFault } from '../../../lab/engine/world.ts';
+import { parseScenario } from '../../../lab/index.ts';
+import { SimWorld } from '../../../lab/sim/world.ts';
+
+export class ScriptedWorld extends SimWorld {
+  readonly partitioned = new Map<string, () => void>();
+
+  constructor(seed: number, nodes: number) {
+    super(parseScenario({ cluster: { nodes, hosts: 2 } }), seed);
+  }
+
+  /** Returns the function that heals the fault. */
+  hold(fault: WorldFault, target?: FaultTarget): () => void {
+    return this.inject(fault, {
+      target,
+      durationMs: Number.POSITIVE_INFINITY,
+      random: this.random,
+      hit: () => {},
+    });
+  }
+
+  partition(...names: string[]): void {
+    for (const name of names.filter((one) => !this.partitioned.has(one))) {
+      const target = { kind: this.simHosts.has(name) ? 'Host' : 'Node', name } as const;
+      this.partitioned.set(
+        name,
+        this.hold({ id: '', type: 'partition', direction: 'both', target, count: 1 }, target),
+      );
+    }
+  }
+
+  reconnect(...names: string[]): void {
+    for (const name of names) {
+      this.partitioned.get(name)?.();
+      this.partitioned.delete(name);
+    }
+  }
+}
