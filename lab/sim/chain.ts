@@ -52,8 +52,10 @@ export function chainOf(
 
 export function describeEvent(event: TraceEvent, trace: SimTrace): string {
   if (event.type === 'effect') return `${event.host} ran effect ${event.effect} of ${event.label}`;
-  if (event.type === 'message')
-    return `${event.event ?? 'message'} from ${event.from} to ${event.to} on ${shortSubject(event.subject)} was ${event.fate}`;
+  if (event.type === 'message') {
+    const { from, to, subject, fate } = event;
+    return `${event.event ?? 'message'} from ${from} to ${to} on ${shortSubject(subject)} was ${fate}`;
+  }
   const cause = event.cause === undefined ? undefined : trace.eventAt(event.cause);
   const message =
     cause?.type === 'message' ? `${cause.event ?? shortSubject(cause.subject)} from ${cause.from} → ` : '';

@@ -1,6 +1,5 @@
-// Repeats runs: to reproduce a failure, to detect nondeterminism, and to shrink a failure to the steps that it needs.
+// Repeats runs: to reproduce a failure, to detect nondeterminism, and to shrink a failure to the faults that it needs.
 import { refuse } from '../../library/option-rules.ts';
-import { hasCode } from '../../schemas/errors.ts';
 import type { ReplayFile, SimResult } from '../engine/result.ts';
 import { isAlike } from '../engine/summary.ts';
 import { execute, runSeed, type SeedOptions } from './run.ts';
@@ -25,8 +24,9 @@ export async function checkDeterminism(options: SeedOptions): Promise<SimResult>
 }
 
 /**
- * Removes faults and user steps from a failed run until it needs every remaining one to fail in the same way. A run
- * that does not replay is returned unshrunk, with its `divergence`.
+ * Removes faults from a failed run until it needs every remaining one to fail in the same way. User steps stay, since
+ * an `eventually` would fail without them for another reason. A run that does not replay is returned with its
+ * `divergence`.
  */
 export async function shrink(file: ReplayFile, options: ReplayOptions = {}): Promise<SimResult> {
   let best = await replay(file, options);
@@ -35,22 +35,17 @@ export async function shrink(file: ReplayFile, options: ReplayOptions = {}): Pro
   const { objects, scenario, seed } = file;
   const failsWithout = async (steps: SimResult['steps']): Promise<boolean> => {
     const skip = [...best.replay!.skip, ...steps.map(({ id }) => id)];
-    try {
-      const result = await runSeed({ ...options, objects, scenario, seed, skip });
-      if (isAlike(violation, result.violation)) best = result;
-      return best === result;
-    } catch (error) {
-      // A remaining step can need a removed one.
-      if (hasCode(error, 'INVALID')) return false;
-      throw error;
-    }
+    const result = await runSeed({ ...options, objects, scenario, seed, skip });
+    if (isAlike(violation, result.violation)) best = result;
+    return best === result;
   };
-  const idle = best.steps.filter(({ hits }) => hits === 0);
+  const faults = (): SimResult['steps'] => best.steps.filter(({ isFault }) => isFault);
+  const idle = faults().filter(({ hits }) => hits === 0);
   if (idle.length > 0) await failsWithout(idle);
-  for (let size = Math.ceil(best.steps.length / 2); size > 0; ) {
+  for (let size = Math.ceil(faults().length / 2); size > 0; ) {
     const before = best;
-    for (let index = 0; index < best.steps.length; ) {
-      if (!(await failsWithout(best.steps.slice(index, index + size)))) index += size;
+    for (let index = 0; index < faults().length; ) {
+      if (!(await failsWithout(faults().slice(index, index + size)))) index += size;
     }
     if (size > 1 || best === before) size >>= 1;
   }

@@ -87,7 +87,11 @@ export async function execute(
   const unused = violation ? [] : [...world.runtimes.unused];
   const result: SimResult = {
     ...run,
-    warnings: [...run.warnings, ...unused.map(({ image }) => `spec.images: no container used "${image}"`)],
+    warnings: [
+      ...run.warnings,
+      ...world.warnings,
+      ...unused.map(({ image }) => `spec.images: no container used "${image}"`),
+    ],
     traceHash: trace.hash,
     stats: { virtualMs: Math.round(timeline.elapsedMs), messages: trace.messages, commits: trace.commits },
     ...(violation && { explanation: explain(steps, violation, chainOf(trace, zeroMs, steps, violation)) }),

@@ -1,5 +1,5 @@
 // The simulated world of a scenario: production hosts and agents, the user's kinds, and simulated containers.
-import type { ActorDefinition, PerformEffect } from '../../actors/kernel/registry/definition.ts';
+import type { ActorDefinition, EffectScope, PerformEffect } from '../../actors/kernel/registry/definition.ts';
 import { SIMULATED_CAPACITY } from '../../library/simulated-node.ts';
 import type { Client } from '../../messaging/client/index.ts';
 import { idOfKey, shardOf } from '../../messaging/identity.ts';
@@ -36,6 +36,7 @@ export class SimWorld extends SimCluster implements LabWorld {
   readonly simHosts: ReadonlyMap<string, SimHost>;
   readonly simNodes: ReadonlyMap<string, SimNode>;
   readonly runtimes: SimContainers;
+  readonly warnings = new Set<string>();
   #client: Client | undefined;
 
   constructor({ cluster, images }: Scenario, seed: Seed, definitions: readonly ActorDefinition[] = []) {
@@ -122,12 +123,29 @@ export class SimWorld extends SimCluster implements LabWorld {
     return node;
   }
 
+  /** An effect that has sent no request and outlasts its instant waits for something outside the simulation. */
+  #detectRealWait<T>(
+    name: string,
+    scope: EffectScope,
+    perform: (scope: EffectScope) => Promise<T>,
+  ): Promise<T> {
+    const advice = 'Virtual time does not wait for real timers or I/O: replace them with a fake';
+    const timer = this.clock.after(1, () =>
+      this.warnings.add(`effect ${name} of ${scope.object.kind} waits outside the simulation. ${advice}`),
+    );
+    const ask: EffectScope['ask'] = (...request) => {
+      timer.cancel();
+      return scope.ask(...request);
+    };
+    return perform({ ...scope, ask }).finally(() => timer.cancel());
+  }
+
   #traced(definition: ActorDefinition, host: string): ActorDefinition {
     const random = this.random.fork(`effects ${host} ${definition.kind.plural}`);
     const traced =
       (name: string, perform: PerformEffect): PerformEffect =>
       async (params, scope) => {
-        const result = perform(params, scope);
+        const result = this.#detectRealWait(name, scope, (watched) => perform(params, watched));
         this.trace.effect(
           host,
           scope.object,

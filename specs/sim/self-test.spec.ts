@@ -1,4 +1,4 @@
-// A few seeds of the self-test. `npm run test:seeds -- 1 5000` runs many.
+// A few seeds of the self-test. `npm run test:seeds -- 1 5000` runs many, through support/self-test-main.ts.
 import { InOrder } from '../../messaging/client/in-order.ts';
 import { replaced } from './support/planting.ts';
 import { selfTest } from './support/self-test.ts';

@@ -1,6 +1,15 @@
 // The API of `troupe/lab`: verdicts over many seeds, users' kinds, replay, shrinking, recordings and bad input.
+import { Database } from '../../examples/kinds/database.ts';
 import { Order } from '../../examples/kinds/order.ts';
-import { always, assertPassed, replay, runSeed, type SimulateOptions, simulate } from '../../lab/index.ts';
+import {
+  always,
+  assertPassed,
+  eventually,
+  replay,
+  runSeed,
+  type SimulateOptions,
+  simulate,
+} from '../../lab/index.ts';
 import { app, object } from './support/apps.ts';
 import { run } from './support/scenarios.ts';
 
@@ -69,6 +78,28 @@ describe("a user's kind", () => {
     assertPassed(await simulate({ ...options, seeds: [failures[0]!.example.seed], setup: carrier(true) }));
   });
 
+  test('shrinking keeps user steps, and an effect that waits for real I/O gets a warning', async () => {
+    const stuck = { ...Order, effects: { ...Order.effects, ship: () => new Promise<undefined>(() => {}) } };
+    const shipped = eventually('shipped', (cluster) => cluster.actorState(Order, 'first') === 'shipped', {
+      within: 1,
+    });
+    const { summary, failures } = await simulate({
+      ...options,
+      seeds: 1,
+      definitions: [stuck],
+      invariants: [shipped],
+    });
+    expect(failures[0]!.example.steps.map(({ type }) => type)).toEqual(['send']);
+    expect(summary).toContain('warning: effect ship of Order waits outside the simulation');
+  });
+
+  test('an operator converges, and its pods are targets', async () => {
+    const database = object('example.dev/v1', 'Database', 'main', { image: 'redis', replicas: 1 });
+    const faults = [{ type: 'pod-kill', target: { kind: 'Database' } }];
+    const { steps, explanation, warnings } = await run([database], { faults }, { definitions: [Database] });
+    expect([steps[0]!.hitCounts, explanation, warnings]).toEqual([{ 'default/main-0': 1 }, [], []]);
+  });
+
   test('nondeterminism is reported at the first differing step', async () => {
     let calls = 0;
     const { passed, divergence } = await simulate({
@@ -81,6 +112,12 @@ describe("a user's kind", () => {
       /at step \d+, at [\d.]+s: h\d ran effect ship of Order default\/first/,
     );
   });
+});
+
+test('the default mix fails a single replica, and passes three', async () => {
+  const { failures } = await simulate({ manifests: app('web', 1), seeds: 5, shrink: false });
+  expect(failures.map(({ violation }) => violation.invariant)).toEqual(['service-available']);
+  assertPassed(await simulate({ manifests: app('web', 3), seeds: [failures[0]!.example.seed] }));
 });
 
 test('a result contains no Secret value, and still replays', async () => {
