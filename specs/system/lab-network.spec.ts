@@ -1,6 +1,8 @@
 // The pod network between machines: three real machines in two segments with a router between them, so that
 // n1 and n3 are neighbours and n2 is reached over VXLAN. Every pod reaches every pod by its address, every
 // machine reaches every pod, and what leaves the cluster bears the machine's own address.
+import { realpathSync } from 'node:fs';
+import { kubectl } from '../support/kubectl.ts';
 import { placesOf } from '../../lab/machines/plan.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type SpecLab, SWITCH, startLab } from '../support/lab.ts';
@@ -47,6 +49,27 @@ async function fromMachine(machine: string, url: string): Promise<string | undef
 }
 
 const pairs = NODES.flatMap((from) => NODES.map((to) => [from, to] as const));
+
+test('pods of a joined node reach the Kubernetes API, and other machines do not', async () => {
+  const volumeMounts = [{ name: 'kubectl', mountPath: '/kubectl' }];
+  for (const hostNetwork of [false, true]) {
+    const pod = busybox(`client-${hostNetwork}`, ['sleep', '600'], {
+      nodeName: 'n2',
+      hostNetwork,
+      volumes: [{ name: 'kubectl', hostPath: { path: realpathSync(kubectl), type: 'File' } }],
+    }) as Pod;
+    const { name } = pod.metadata;
+    pod.spec!.containers[0]!.volumeMounts = volumeMounts;
+    await lab.client.create(pod);
+    await lab.client.pod(name).until(isServing, WITHIN);
+    expect(await lab.inPod(name, '/kubectl', 'auth', 'whoami')).toContain('system:serviceaccount:default:default');
+    await lab.client.delete('pods', name);
+  }
+  const relay = `https://${address.n2!.replace(/\d+$/, '1')}:6443`;
+  const request = [kubectl, '-s', relay, '--token', 'none', '--insecure-skip-tls-verify', 'get', '--raw', '/api'];
+  expect((await lab.on('n2', ...request)).stderr).toContain('You must be logged in');
+  expect((await lab.on('n3', ...request)).stderr).toMatch(/connection reset|EOF/);
+});
 
 test.each(pairs)('a pod on %s reaches the pod on %s, which sees its own address', async (from, to) => {
   expect(await until('the pod answers', () => fromPod(from, `http://${address[to]}/`))).toBe(`on-${to}`);
