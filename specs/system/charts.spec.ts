@@ -1,18 +1,18 @@
 // Real clients after a plain `troupe up`: Helm with its own starter chart, and kubectl and Traefik inside pods.
 import { execFile } from 'node:child_process';
-import { realpathSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { promisify } from 'node:util';
 import { placeOf } from '../../daemon/place.ts';
 import { pushImage } from '../../lab/registry/image.ts';
 import { buildNginx } from '../../lab/registry/images.ts';
 import { condaProgram } from '../support/conda-programs.ts';
+import { podWithProgram } from '../support/host-program.ts';
 import { kubectl } from '../support/kubectl.ts';
 import { kubectlFor } from '../support/kubectl-run.ts';
 import { type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 const HELM = condaProgram('helm');
-const TRAEFIK = realpathSync(condaProgram('traefik'));
+const TRAEFIK = condaProgram('traefik');
 jest.setTimeout(120_000);
 
 let cluster: RealCluster;
@@ -36,19 +36,11 @@ async function helm(line: string): Promise<string> {
   return (await promisify(execFile)(HELM, line.split(' '), { env, cwd: home })).stdout;
 }
 
-/** Starts a busybox pod under an account of the same name, with a static program of this machine at `/program`. */
+/** Starts a pod under a new account of the same name, and returns its address. */
 async function startPod(name: string, program: string, command: string[]): Promise<string> {
   await output(`create serviceaccount ${name}`);
-  const spec = {
-    serviceAccountName: name,
-    terminationGracePeriodSeconds: 1,
-    securityContext: { runAsUser: 65_534 },
-    containers: [
-      { name, image: 'busybox', command, volumeMounts: [{ name: 'program', mountPath: '/program' }] },
-    ],
-    volumes: [{ name: 'program', hostPath: { path: program, type: 'File' } }],
-  };
-  await cluster.client.create({ apiVersion: 'v1', kind: 'Pod', metadata: { name }, spec });
+  const spec = { serviceAccountName: name, securityContext: { runAsUser: 65_534 } };
+  await cluster.client.create(podWithProgram(name, program, command, spec));
   const pod = await cluster.client
     .pod(name)
     .until(({ status }) => status?.phase === 'Running', { withinMs: 60_000 });
@@ -73,7 +65,7 @@ test('the chart of `helm create` installs, upgrades, rolls back and uninstalls',
 });
 
 test("kubectl in a pod has its account's permissions and no others", async () => {
-  await startPod('reader', realpathSync(kubectl), ['sleep', '3600']);
+  await startPod('reader', kubectl, ['sleep', '3600']);
   const inPod = (line: string) => run(`exec reader -- /program ${line}`);
   expect((await inPod('get configmaps')).stderr).toContain(
     'User "system:serviceaccount:default:reader" cannot list',
@@ -138,4 +130,9 @@ test('a classless claim gets a volume of the built-in StorageClass', async () =>
     .pod('writer')
     .until(({ status }) => status?.phase === 'Succeeded', { withinMs: 60_000 });
   expect(await output('get pvc writer-data -o jsonpath={.spec.storageClassName}')).toBe('troupe-local-path');
+  await output('delete pod writer');
+  await until(
+    'the volume is deleted',
+    async () => (await cluster.client.list('pv')).items.length === 0 || undefined,
+  );
 });

@@ -1,10 +1,12 @@
 // The pod network between machines: three real machines in two segments with a router between them, so that
 // n1 and n3 are neighbours and n2 is reached over VXLAN. Every pod reaches every pod by its address, every
 // machine reaches every pod, and what leaves the cluster bears the machine's own address.
-import { realpathSync } from 'node:fs';
-import { kubectl } from '../support/kubectl.ts';
+
+import { TOKEN_PATH } from '../../actors/account/automount.ts';
 import { placesOf } from '../../lab/machines/plan.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { podWithProgram } from '../support/host-program.ts';
+import { kubectl } from '../support/kubectl.ts';
 import { type SpecLab, SWITCH, startLab } from '../support/lab.ts';
 import { busybox, containerPids, until } from '../support/real-cluster.ts';
 
@@ -50,23 +52,32 @@ async function fromMachine(machine: string, url: string): Promise<string | undef
 
 const pairs = NODES.flatMap((from) => NODES.map((to) => [from, to] as const));
 
-test('pods of a joined node reach the Kubernetes API, and other machines do not', async () => {
-  const volumeMounts = [{ name: 'kubectl', mountPath: '/kubectl' }];
+test('pods of a joined node reach the Kubernetes API, and its relay refuses other machines', async () => {
+  const relay = `https://${address.n2!.replace(/\d+$/, '1')}:6443`;
+  // A lab exposes its API, so the `kubernetes` Service does not use the relay.
+  const relayed = `cd ${TOKEN_PATH}; /program auth whoami -s ${relay} --tls-server-name kubernetes`;
+  const credentials = '--certificate-authority ca.crt --token $(cat token)';
   for (const hostNetwork of [false, true]) {
-    const pod = busybox(`client-${hostNetwork}`, ['sleep', '600'], {
-      nodeName: 'n2',
-      hostNetwork,
-      volumes: [{ name: 'kubectl', hostPath: { path: realpathSync(kubectl), type: 'File' } }],
-    }) as Pod;
-    const { name } = pod.metadata;
-    pod.spec!.containers[0]!.volumeMounts = volumeMounts;
-    await lab.client.create(pod);
+    const name = `client-${hostNetwork}`;
+    await lab.client.create(podWithProgram(name, kubectl, ['sleep', '600'], { nodeName: 'n2', hostNetwork }));
     await lab.client.pod(name).until(isServing, WITHIN);
-    expect(await lab.inPod(name, '/kubectl', 'auth', 'whoami')).toContain('system:serviceaccount:default:default');
+    expect(await lab.inPod(name, '/program', 'auth', 'whoami')).toContain(
+      'system:serviceaccount:default:default',
+    );
+    expect(await lab.inPod(name, 'sh', '-c', `${relayed} ${credentials}`)).toContain(`[${name}]`);
     await lab.client.delete('pods', name);
   }
-  const relay = `https://${address.n2!.replace(/\d+$/, '1')}:6443`;
-  const request = [kubectl, '-s', relay, '--token', 'none', '--insecure-skip-tls-verify', 'get', '--raw', '/api'];
+  const request = [
+    kubectl,
+    '-s',
+    relay,
+    '--token',
+    'none',
+    '--insecure-skip-tls-verify',
+    'get',
+    '--raw',
+    '/api',
+  ];
   expect((await lab.on('n2', ...request)).stderr).toContain('You must be logged in');
   expect((await lab.on('n3', ...request)).stderr).toMatch(/connection reset|EOF/);
 });

@@ -84,6 +84,8 @@ export interface SimulatedImage {
 /** Comes with the first sandbox. */
 export const SANDBOX_IMAGE = 'registry.k8s.io/pause:3.6';
 export const DEFAULT_SIZE_BYTES = 4 * 1024 * 1024;
+/** An image's real user is unknown. Assuming root would block every pod that sets only `runAsNonRoot`. */
+const IMAGE_UID = 65_532;
 const PATH = /^[a-z0-9]+(?:(?:\.|_{1,2}|-+)[a-z0-9]+)*(?:\/[a-z0-9]+(?:(?:\.|_{1,2}|-+)[a-z0-9]+)*)*$/;
 const DOMAIN = /^[a-zA-Z0-9.-]+(?::\d+)?$/;
 const TAG = /^\w[\w.-]{0,127}$/;
@@ -139,9 +141,13 @@ export class SimulatedImages {
     const image: Image = {
       id: `sha256:${digestOf(`config ${reference}`)}`,
       tags: reference.includes('@') ? [] : [reference],
-      digests: [`${reference.replace(/(@.*|:[^:/]*)$/, '')}@sha256:${digestOf(reference)}`],
+      digests: [
+        reference.includes('@')
+          ? reference
+          : `${reference.replace(/:[^:/]*$/, '')}@sha256:${digestOf(reference)}`,
+      ],
       sizeBytes: this.described(reference).sizeBytes ?? DEFAULT_SIZE_BYTES,
-      uid: undefined,
+      uid: IMAGE_UID,
       userName: '',
       isPinned: reference === SANDBOX_IMAGE,
     };

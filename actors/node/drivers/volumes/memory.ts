@@ -30,6 +30,10 @@ export class MemoryVolumes implements Volumes {
   constructor() {
     this.tree.put(ROOT, { kind: 'directory', mode: 0o700, group: 0 });
     this.tree.put('/etc/hosts', fileOf(new TextEncoder().encode(HOSTS), 0o644));
+    // What log and metrics agents expect on every Linux machine.
+    this.tree.put('/etc/machine-id', fileOf(new Uint8Array(0), 0o444));
+    for (const path of ['/proc', '/sys', '/var/log'])
+      this.tree.put(path, { kind: 'directory', mode: 0o755, group: 0 });
   }
 
   absolute(path: string): string {
