@@ -10,7 +10,7 @@ export interface ApiFlags {
 export function declareApi(on: Command): Command {
   return on.option(
     '--api-listen <address[:port]>',
-    'expose the Kubernetes API to other machines and pods on this address (default: loopback only)',
+    'expose the Kubernetes API to other machines on this address (default: loopback only)',
   );
 }
 
