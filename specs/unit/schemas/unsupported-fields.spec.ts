@@ -1,0 +1,101 @@
+// No field of a served kind is silently ignored: the code that runs the cluster reads it, or setting it gives a warning.
+// Reading is judged by the field's name, so this catches a forgotten field, not a wrong implementation.
+import { readdirSync, readFileSync } from 'node:fs';
+import { KINDS } from '../../../schemas/kinds.ts';
+import { type Description, describe } from '../../../schemas/meta.ts';
+import { orThrow } from '../../../schemas/or-throw.ts';
+import { UNSUPPORTED_FIELDS } from '../../../schemas/unsupported-fields.ts';
+import { validate } from '../../../schemas/validate.ts';
+import { deployment, template } from '../../support/workloads.ts';
+
+/** Code that acts on objects. The rest of schemas/ only declares and validates fields. */
+const READERS = [
+  'actors',
+  'gateway',
+  'schemas/custom/custom-kind.ts',
+  'schemas/workload/schedule.ts',
+  'schemas/service/defaults.ts',
+];
+
+/** Types and fields that Kubernetes, too, only stores for clients and third-party controllers. */
+const DATA = ['Event', 'Ingress', 'IngressClass', 'Lease', 'ObjectMeta.selfLink', 'NodeSpec.providerID'];
+/** Applied, warned about or refused during validation. */
+const VALIDATED = [
+  'Secret.stringData',
+  'MetricSpec.object',
+  'MutatingWebhook.sideEffects',
+  'ValidatingWebhook.sideEffects',
+  'CustomResourceDefinitionSpec.preserveUnknownFields',
+];
+
+function wordsIn(root: string): string[] {
+  const files = root.endsWith('.ts')
+    ? [root]
+    : readdirSync(root, { recursive: true }).map((file) => `${root}/${file}`);
+  return files
+    .filter((file) => file.endsWith('.ts'))
+    .flatMap(
+      (file) =>
+        readFileSync(file, 'utf8')
+          .replace(/^\s*(\/\/|\/?\*).*$/gm, '')
+          .match(/\w+/g) ?? [],
+    );
+}
+
+const WARNED = Object.entries(UNSUPPORTED_FIELDS).flatMap(([type, fields]) =>
+  Object.keys(fields).map((field) => `${type}.${field}`),
+);
+const EXPLAINED = new Set([...WARNED, ...DATA, ...VALIDATED]);
+
+/** As `Type.field`, without statuses and without what is inside an explained field. */
+function fieldsOf({ name = '', fields = {}, items }: Description): string[] {
+  if (items) return fieldsOf(items);
+  if (EXPLAINED.has(name)) return [name];
+  return Object.entries(fields).flatMap(([field, inner]) => {
+    const own = `${name.replace(/^Ephemeral(?=Container)/, '')}.${field}`;
+    return field === 'status' || EXPLAINED.has(own) ? [own] : [own, ...fieldsOf(inner)];
+  });
+}
+
+const served = new Set(KINDS.flatMap(({ codec }) => fieldsOf(describe(codec))));
+
+test('every field is read, or listed in schemas/unsupported-fields.ts', () => {
+  const read = new Set(READERS.flatMap(wordsIn));
+  expect([...served].filter((field) => !EXPLAINED.has(field) && !read.has(field.split('.')[1]!))).toEqual([]);
+});
+
+test('every listed field is served', () => {
+  expect([...EXPLAINED].filter((field) => !served.has(field))).toEqual([]);
+});
+
+function warningsOf(spec: object, container: object = {}, annotations: object = {}): string[] {
+  const containers = [{ name: 'main', image: 'nginx', ...container }];
+  const own = { metadata: { ...template().metadata, annotations }, spec: { containers, ...spec } };
+  return orThrow(validate(deployment(1, { template: own }), { strict: true })).warnings;
+}
+
+test('a warning names the path and the consequence', () => {
+  expect(warningsOf({ hostUsers: false, securityContext: { seLinuxChangePolicy: 'Recursive' } })).toEqual([
+    'spec.template.spec.hostUsers: not supported by Troupe: containers will not start',
+    'spec.template.spec.securityContext.seLinuxChangePolicy: not supported by Troupe: the field has no effect',
+  ]);
+});
+
+test('values that ask for nothing get no warning', () => {
+  const securityContext = { seLinuxOptions: {}, procMount: 'Default' };
+  expect(warningsOf({ hostUsers: true, resourceClaims: [] }, { securityContext })).toEqual([]);
+});
+
+test('replaced annotations, repeated entries and tolerated errors get warnings', () => {
+  const container = {
+    env: [{ name: 'A' }, { name: 'A' }],
+    ports: [{ containerPort: 80 }, { containerPort: 80 }],
+  };
+  const annotations = { 'container.apparmor.security.beta.kubernetes.io/main': 'runtime/default' };
+  expect(warningsOf({ tolerations: [{ key: 'a', value: 'b c' }] }, container, annotations)).toEqual([
+    expect.stringContaining('has no effect; use the "appArmorProfile" field'),
+    expect.stringContaining('spec.template.spec.containers[0].env[1]: hides previous definition of "A"'),
+    expect.stringContaining('ports[1]: duplicate port definition'),
+    expect.stringContaining('tolerations[0].value: Kubernetes would reject'),
+  ]);
+});
