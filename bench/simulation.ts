@@ -1,37 +1,42 @@
 // The CPU cost of the simulation. `BENCH_BASELINE` names a built checkout of 3e8b1fe, which runs the same workloads.
-import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { promisify } from 'node:util';
+import { assertPassed, simulate } from '../lab/index.ts';
 import type { Figure } from './figures.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
-const KERNEL_SEEDS = 80;
-const IDLE_HOURS = 3;
+const KERNEL_SEEDS = 50;
+const IDLE_HOURS = 4;
 const SAMPLE_SEEDS = 100;
+const QUIET = { clients: 0, twins: false, latencyMs: 0, rates: {}, blows: {} };
+const IDLE_HOUR = { ...QUIET, realAgents: true, nodes: 3, hosts: 2, shards: 16, safetyMs: 3_600_000 };
 
-/** Runs `work` in a new process, with the exports of the module as `sim`. Loading is not measured; warm-up is. */
-async function cpuSeconds(module: string, work: string): Promise<number> {
-  const program = `
-    const sim = await import(${JSON.stringify(pathToFileURL(module))});
-    const start = process.cpuUsage();
-    ${work}
-    const { user, system } = process.cpuUsage(start);
-    console.log((user + system) / 1e6);`;
-  const { stdout } = await promisify(execFile)(process.execPath, ['--input-type=module', '--eval', program]);
-  return Number(stdout);
+interface KernelSeeds {
+  runSeed(options: { seed: number; swarm: object }): Promise<{ broken?: Error }>;
 }
 
-function kernelWork(seeds: number, swarm: object): string {
-  return `for (let seed = 0; seed < ${seeds}; seed += 1) {
-    const { broken } = await sim.runSeed({ seed, swarm: ${JSON.stringify(swarm)} });
-    if (broken) throw broken;
-  }`;
+function cpuSeconds(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1e6;
 }
 
-/** The seeds of `specs/sim/kernel.spec.ts`, which are the only workload that 3e8b1fe can simulate. */
+/** CPU seconds per seed, with warm-up. The versions take turns, so that they see the same load on the machine. */
+async function costs(versions: readonly KernelSeeds[], seeds: number, swarm: object): Promise<number[]> {
+  const means = versions.map(() => 0);
+  for (let seed = 0; seed < seeds; seed += 1) {
+    for (const [index, version] of versions.entries()) {
+      const start = cpuSeconds();
+      const { broken } = await version.runSeed({ seed, swarm });
+      if (broken) throw broken;
+      means[index]! += (cpuSeconds() - start) / seeds;
+    }
+  }
+  return means;
+}
+
+/** The seeds of `specs/sim/kernel.spec.ts`, since 3e8b1fe cannot run scenarios. */
 export async function simKernel(): Promise<Figure[]> {
   const baseline = process.env.BENCH_BASELINE && resolve(process.env.BENCH_BASELINE, 'dist/lab/sim/run.js');
   if (baseline && !existsSync(baseline))
@@ -40,43 +45,21 @@ export async function simKernel(): Promise<Figure[]> {
   const outfile = resolve(ROOT, 'dist/.kernel-seeds.js');
   const entryPoints = [resolve(ROOT, 'specs/sim/support/run.ts')];
   await build({ entryPoints, outfile, bundle: true, platform: 'node', format: 'esm', packages: 'external' });
-  const compare = async (
-    name: string,
-    unit: string,
-    work: string,
-    from: (seconds: number) => number,
-  ): Promise<Figure> => ({
-    name,
-    unit,
-    value: from(await cpuSeconds(outfile, work)),
-    baseline: baseline ? from(await cpuSeconds(baseline, work)) : undefined,
-  });
-  const quiet = {
-    clients: 0,
-    twins: false,
-    latencyMs: 0,
-    rates: {},
-    blows: {},
-    safetyMs: IDLE_HOURS * 3_600_000,
-  };
-  const idle = kernelWork(1, { ...quiet, realAgents: true, nodes: 3, hosts: 2, shards: 16 });
-  const busy = kernelWork(KERNEL_SEEDS, { realAgents: true });
+  const files = baseline ? [outfile, baseline] : [outfile];
+  const versions: KernelSeeds[] = await Promise.all(files.map((file) => import(pathToFileURL(file).href)));
+  const rates = (await costs(versions, KERNEL_SEEDS, { realAgents: true })).map((seconds) => 1 / seconds);
+  const idle = await costs(versions, IDLE_HOURS, IDLE_HOUR);
   return [
-    await compare('sim-kernel-seeds', 'seeds/CPU-s', busy, (seconds) => KERNEL_SEEDS / seconds),
-    await compare('sim-idle-hour', 'CPU-s', idle, (seconds) => seconds / IDLE_HOURS),
+    { name: 'sim-kernel-seeds', value: rates[0]!, unit: 'seeds/CPU-s', baseline: rates[1] },
+    { name: 'sim-idle-hour', value: idle[0]!, unit: 'CPU-s', baseline: idle[1] },
   ];
 }
 
 /** Three replicas under the node-loss scenario: the share of one worker when two run 200 seeds. */
 export async function simSample(): Promise<Figure[]> {
   const read = (name: string) => readFile(resolve(ROOT, 'examples/simulation', name), 'utf8');
-  const options = {
-    manifests: await read('spread.yaml'),
-    scenario: await read('node-loss.yaml'),
-    seeds: SAMPLE_SEEDS,
-  };
-  const work = `sim.assertPassed(await sim.simulate(${JSON.stringify(options)}));`;
-  return [
-    { name: 'sim-sample', value: await cpuSeconds(resolve(ROOT, 'dist/lab/index.js'), work), unit: 'CPU-s' },
-  ];
+  const [manifests, scenario] = [await read('spread.yaml'), await read('node-loss.yaml')];
+  const start = cpuSeconds();
+  assertPassed(await simulate({ manifests, scenario, seeds: SAMPLE_SEEDS }));
+  return [{ name: 'sim-sample', value: cpuSeconds() - start, unit: 'CPU-s' }];
 }

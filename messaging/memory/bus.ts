@@ -217,5 +217,10 @@ function nobody(subject: string): TroupeError {
 }
 
 function late(subject: string, timeoutMs: number): TroupeError {
-  return new TroupeError('TIMEOUT', `${subject}: no response within ${Math.round(timeoutMs)} ms`);
+  // Timeouts are routine, and their stack would show only the timer.
+  const { stackTraceLimit } = Error;
+  Reflect.set(Error, 'stackTraceLimit', 0);
+  const error = new TroupeError('TIMEOUT', `${subject}: no response within ${Math.round(timeoutMs)} ms`);
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  return error;
 }

@@ -25,8 +25,9 @@ export function storeRule(rates: Rates, random: Random): NetworkFaults {
   return {
     onWrite: () => {
       if (random.next() < rates.lostRequest) return 'loseRequest';
-      if (random.next() >= rates.lateWrite) return 'ok';
-      return { delayMs: mostlyShort(LONGEST_WRITE_MS), replyDelayMs: mostlyShort(LONGEST_WRITE_MS) };
+      return random.next() < rates.lateWrite
+        ? { delayMs: mostlyShort(LONGEST_WRITE_MS), replyDelayMs: mostlyShort(LONGEST_WRITE_MS) }
+        : 'ok';
     },
     onRead: () =>
       random.next() < rates.lostRead ? 'lose' : random.next() < rates.deposedRead ? 'before' : 'ok',
