@@ -98,10 +98,22 @@ export interface MailAddress extends ActorId, Heard {
   readonly shard: number;
 }
 
+const path = (id: ActorId) => `${id.plural}.${toToken(id.namespace)}.${toToken(id.name)}`;
+
+function hostedSubjects(root: string, plural: string) {
+  return {
+    mailbox: (shard: number, id: ActorId) => `${root}.mail.k${shard}.${path(id)}`,
+    mailShard: (shard: number) => `${root}.mail.k${shard}.${plural}.>`,
+    ping: `${root}.beat.kind.${plural}`,
+    hostBeat: (host: string) => `${root}.beat.kind.${plural}.${toToken(host)}`,
+    hostBeats: `${root}.beat.kind.${plural}.*`,
+    hostHere: (host: string) => `${root}.beat.kind.${plural}.${toToken(host)}.here`,
+  };
+}
+
 /** Builds the subjects of one cluster. `_` stands for an empty namespace or name. */
 export function subjectsOf(cluster: string) {
   const root = `${PREFIX}.${toToken(cluster)}`;
-  const path = (id: ActorId) => `${id.plural}.${toToken(id.namespace)}.${toToken(id.name)}`;
   const from = (node: string) => `${root}.from.${toToken(node)}`;
   return {
     root,
@@ -142,14 +154,7 @@ export function subjectsOf(cluster: string) {
     /** Where a host answers as long as its connection stands. */
     hostHere: (host: string) => `${root}.beat.host.${toToken(host)}.here`,
     /** For a kind that users' services host. Its shards are numbered `k0`, `k1`, … */
-    hosted: (plural: string) => ({
-      mailbox: (shard: number, id: ActorId) => `${root}.mail.k${shard}.${path(id)}`,
-      mailShard: (shard: number) => `${root}.mail.k${shard}.${plural}.>`,
-      ping: `${root}.beat.kind.${plural}`,
-      hostBeat: (host: string) => `${root}.beat.kind.${plural}.${toToken(host)}`,
-      hostBeats: `${root}.beat.kind.${plural}.*`,
-      hostHere: (host: string) => `${root}.beat.kind.${plural}.${toToken(host)}.here`,
-    }),
+    hosted: (plural: string) => hostedSubjects(root, plural),
     join: (token: string) => `${root}.join.${toToken(token)}`,
     joins: `${root}.join.*`,
     trust: (verb: string) => `${root}.trust.${verb}`,

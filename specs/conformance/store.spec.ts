@@ -39,6 +39,12 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect(await bucket.update('a', text('next'), 5)).toBe(7);
     });
 
+    test('a tombstone keeps the user who deleted the key', async () => {
+      const user = 'Zoë <z@example.dev>\n';
+      await bucket.delete('a', await bucket.put('a', text('1')), user);
+      expect((await other.history('a')).map(({ deletedBy }) => deletedBy)).toEqual([undefined, user]);
+    });
+
     test('a trimmed tombstone frees the key, and stale writers are still refused', async () => {
       await fill(2, (index) => `k${index}`);
       await bucket.delete('k1', 2);
