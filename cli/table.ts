@@ -160,7 +160,7 @@ export const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'kubeconfig',
-    about: 'Print a kubeconfig for the cluster',
+    about: 'Print a kubeconfig, or issue and revoke user credentials',
     load: () => import('./commands/kubeconfig.ts'),
   },
   {
