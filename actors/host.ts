@@ -2,8 +2,6 @@
 
 import { type ActorId, keyOf } from '../messaging/identity.ts';
 import { hasCode } from '../schemas/errors.ts';
-import { apiServiceKind } from '../schemas/extension/api-service.ts';
-import { mutatingWebhookKind, validatingWebhookKind } from '../schemas/extension/webhook-configuration.ts';
 import { leaseKind } from '../schemas/lease.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { FALLBACK_CLASS } from '../schemas/volume/default-class.ts';
@@ -19,6 +17,8 @@ import { garbageCollection } from './cluster/garbage-collector.ts';
 import { FIRST_NAMESPACES, namespaceActor } from './cluster/namespace.ts';
 import { ConfigMap, Secret } from './config/actor.ts';
 import { PodDisruptionBudget } from './disruption/actor.ts';
+import { APIService } from './extension/api-service.ts';
+import { WEBHOOK_CONFIGURATIONS } from './extension/webhooks.ts';
 import { checkedFactRetention, saveFactSetting } from './kernel/events/fact-outbox.ts';
 import { FactRelay } from './kernel/events/fact-relay.ts';
 import { Host } from './kernel/host.ts';
@@ -85,7 +85,8 @@ function definitionsFor(
     IngressClass,
     passiveActor(leaseKind),
     passiveActor(podTemplateKind),
-    ...[mutatingWebhookKind, validatingWebhookKind, apiServiceKind].map(passiveActor),
+    ...WEBHOOK_CONFIGURATIONS,
+    APIService,
     Deployment,
     ReplicaSet,
     ReplicationController,

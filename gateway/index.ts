@@ -6,6 +6,7 @@ import { sharedEnding } from '../messaging/ending.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
 import { exchange } from './exchange.ts';
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts';
+import { Aggregation } from './proxy/aggregation.ts';
 import { routesOf } from './routes.ts';
 import { listen, type Tls } from './server.ts';
 import { upgrade } from './upgrades.ts';
@@ -47,7 +48,8 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   const { client, address, port, tls, clock, random, trace } = options;
   const limits = { ...GATEWAY_LIMITS, ...options.limits };
   const ending = sharedEnding();
-  const routes = routesOf({ client, clock, random, limits });
+  const aggregation = new Aggregation({ client, random }, tls.proxyClient);
+  const routes = routesOf({ client, clock, random, limits }, aggregation);
   const world = { client, routes, clock, trace, limits, ending: ending.signal };
   const server = await listen({
     address,
@@ -58,13 +60,16 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     limits,
     onRequest: (request, response) => void exchange(request, response, world),
     onUpgrade: (request, socket, head) =>
-      void upgrade({ client, signal: ending.signal }, request, socket, head),
+      void upgrade({ client, random, aggregation, signal: ending.signal }, request, socket, head),
   });
   const host = address.includes(':') ? `[${address}]` : address;
   return {
     url: `https://${host}:${server.port}`,
     port: server.port,
-    renew: (next) => server.renew(next),
+    renew(next) {
+      aggregation.certificate = next.proxyClient;
+      server.renew(next);
+    },
     close: () => {
       ending.abort();
       return server.close();

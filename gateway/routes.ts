@@ -16,6 +16,8 @@ import { unserved, type Words } from './objects/target.ts';
 import type { WatchWorld } from './objects/watch.ts';
 import { openapiIndex, openapiOf } from './openapi/documents.ts';
 import { openapiV2 } from './openapi/v2.ts';
+import type { Aggregation } from './proxy/aggregation.ts';
+import { withProxies } from './proxy/routes.ts';
 import type { Asked } from './request.ts';
 import { serveLogs } from './streams/index.ts';
 
@@ -28,7 +30,7 @@ const METHODS = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'] as const;
 /** Of names in Kubernetes, when each of their letters is written as `%XX`. */
 const LONGEST_WORD = 3 * 253;
 
-export function routesOf(world: WatchWorld): Routes {
+export function routesOf(world: WatchWorld, aggregation: Aggregation): Routes {
   const router = createRouter({ ignoreTrailingSlash: true, maxParamLength: LONGEST_WORD });
   const on = (methods: readonly (typeof METHODS)[number][], path: string, route: Route) =>
     router.on([...methods], path, () => {}, route);
@@ -39,7 +41,7 @@ export function routesOf(world: WatchWorld): Routes {
   for (const path of ['/healthz', '/livez', '/readyz']) on(['GET'], path, () => ({ text: 'ok' }));
   on(['GET'], '/version', () => ({ value: versionDocument() }));
   const { kinds } = world.client;
-  const served = async () => resourcesFor((await kinds.refresh()).all);
+  const served = async () => aggregation.withResources(resourcesFor((await kinds.refresh()).all));
   const core = resourcesFor(SERVED_KINDS);
   on(['GET'], '/api', ({ headers }) => groupsAnswer(core, true, headers.accept));
   on(['GET'], '/apis', async ({ headers }) => groupsAnswer(await served(), false, headers.accept));
@@ -77,11 +79,11 @@ export function routesOf(world: WatchWorld): Routes {
     const path = `/apis/${apiVersion}${namespaced ? '/namespaces/:namespace' : ''}/${resource}`;
     on(['POST'], path, (asked, { namespace }) => answerReview(asked, kind, namespace));
   }
-  return async (asked) => {
+  return withProxies(world, aggregation, async (asked) => {
     const route = router.find(asked.method as (typeof METHODS)[number], asked.path);
     if (!route) throw unserved();
     return (route.store as Route)(asked, route.params);
-  };
+  });
 }
 
 async function discovered(kinds: Discovery): Promise<Kind[]> {

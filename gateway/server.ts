@@ -16,6 +16,8 @@ export interface Tls {
   readonly certificate: string;
   readonly key: string;
   readonly clientAuthority: string;
+  /** The client certificate for extension API servers. */
+  readonly proxyClient?: { readonly certificate: string; readonly key: string };
 }
 
 export interface ServerOptions {

@@ -1,7 +1,9 @@
-// A request that wants to leave HTTP, for a stream into a pod: who asks is known and may, as with any other.
-import type { Client } from '../messaging/client/index.ts';
+// Authorizes and routes a protocol upgrade: a stream into a pod, or a proxied connection.
 import { unserved } from './objects/target.ts';
 import { authorizeRequest } from './permission.ts';
+import type { Aggregation } from './proxy/aggregation.ts';
+import { forwardUpgrade } from './proxy/forward.ts';
+import { PROXY_PATH, type ProxyWorld, proxyUpstream } from './proxy/subresource.ts';
 import { partsOf } from './request.ts';
 import type { Duplex, IncomingMessage, TLSSocket } from './server.ts';
 import { refuseUpgrade, serveUpgrade } from './streams/index.ts';
@@ -10,7 +12,12 @@ const PATH = /^\/api\/v1\/namespaces\/([^/%]+)\/pods\/([^/%]+)\/(exec|attach|por
 
 /** `signal` ends the stream. Never rejects. */
 export async function upgrade(
-  { client: shared, signal }: { readonly client: Client; readonly signal: AbortSignal },
+  {
+    client: shared,
+    random,
+    aggregation,
+    signal,
+  }: ProxyWorld & { readonly aggregation: Aggregation; readonly signal: AbortSignal },
   request: IncomingMessage,
   connection: Duplex,
   head: Buffer,
@@ -18,9 +25,16 @@ export async function upgrade(
   const socket = connection as TLSSocket;
   try {
     const { path, query } = partsOf(request);
-    const { client, release = () => {} } = await authorizeRequest(shared, request);
+    const { who, client, release = () => {} } = await authorizeRequest(shared, request);
     if (socket.destroyed) return release();
     socket.once('close', release);
+    const upstream = await (PROXY_PATH.test(path)
+      ? proxyUpstream({ client, random }, path, signal)
+      : who && aggregation.upstream(path, who, signal));
+    if (upstream) {
+      socket.unshift(head);
+      return await forwardUpgrade(upstream, request, socket, signal);
+    }
     const [, namespace, name, verb] = PATH.exec(path) ?? [];
     if (!namespace || !name || !verb) throw unserved();
     await serveUpgrade({ client, namespace, name, verb, query, signal }, request, socket, head);

@@ -137,7 +137,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     const worldOf = async (name: string): Promise<World> => {
       const { bus, store, close } = await wiring.connect(name);
       closers.push(close);
-      return { clock, random: random.fork(name), bus, store, trace };
+      return { clock, random: random.fork(name), bus, store, trace, isSimulated: time && !options.api };
     };
     const targets = new Map<string, Member>();
     const faults = new ClusterFaults({ cluster, network: wiring.network, members: targets, time });

@@ -280,6 +280,8 @@ export interface Trace {
 
 /** The dependencies injected into a host or agent. */
 export interface World {
+  /** Time is virtual, so nothing may wait for a real server. Webhooks are skipped with a warning. */
+  readonly isSimulated?: boolean;
   readonly clock: Clock;
   readonly random: Random;
   readonly bus: Bus;

@@ -33,6 +33,8 @@ export interface Kind {
   readonly versions?: readonly Kind[];
   /** Converts an object of another version to this one. Default: only `apiVersion` changes. */
   readonly convert?: (object: any) => KubeObject;
+  /** Set by a host when a webhook converts the versions. `convert` then returns its object unchanged. */
+  readonly convertAll?: ConvertAll;
   /** Maps a field of `selectableFields` to its path in the stored version. */
   readonly storedField?: (field: string) => string;
   /** Of a custom kind: its schema, and the revision of its definition. */
@@ -56,6 +58,8 @@ export interface Kind {
   readonly updateRules?: (before: any, after: any, findings: Findings) => void;
 }
 
+export type ConvertAll = (objects: readonly KubeObject[]) => Promise<KubeObject[]>;
+
 export interface ScalePaths {
   readonly specReplicasPath: string;
   readonly statusReplicasPath: string;
@@ -73,6 +77,10 @@ export function groupOf({ apiVersion }: Pick<Kind, 'apiVersion'>): string {
   return apiVersion.slice(0, Math.max(0, apiVersion.indexOf('/')));
 }
 
+export function versionOf({ apiVersion }: Pick<Kind, 'apiVersion'>): string {
+  return apiVersion.slice(apiVersion.indexOf('/') + 1);
+}
+
 export function resourceOf({ resource, plural }: Kind): string {
   return resource ?? plural;
 }
@@ -80,6 +88,11 @@ export function resourceOf({ resource, plural }: Kind): string {
 /** The object in a version of its kind. */
 export function inVersion(object: KubeObject, { apiVersion, convert }: Kind): KubeObject {
   return object.apiVersion === apiVersion ? object : (convert?.(object) ?? { ...object, apiVersion });
+}
+
+/** Like {@link inVersion}, but calls the kind's conversion webhook if it has one. */
+export async function converted(object: KubeObject, kind: Kind): Promise<KubeObject> {
+  return kind.convertAll ? (await kind.convertAll([object]))[0]! : inVersion(object, kind);
 }
 
 export type { KubeObject };

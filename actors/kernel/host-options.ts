@@ -29,5 +29,11 @@ export interface HostOptions {
   /** A running view of the same process, to be shared. */
   readonly view?: View;
   /** Called when the view is loaded, before the host takes shards. */
-  readonly prepare?: (host: { view: View; registry: Registry; hostedKind?: string }) => void;
+  readonly prepare?: (host: {
+    world: World;
+    cluster: string;
+    view: View;
+    registry: Registry;
+    hostedKind?: string;
+  }) => void;
 }

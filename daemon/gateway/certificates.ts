@@ -13,6 +13,7 @@ import {
 import { newCredentials, readSeeds, writePrivate } from '../nats-server/index.ts';
 import type { Place, Plan } from '../place.ts';
 
+export const PROXY_NAME = 'front-proxy-client';
 const DAY_MS = 86_400_000;
 const AUTHORITY_MS = 3_650 * DAY_MS;
 /** Made anew each day by a host that runs; a kubeconfig that was copied elsewhere is good for so long. */
@@ -33,6 +34,9 @@ export function secretOf({ nats, apiKey }: Place, plan: Plan | undefined): strin
 export interface ApiCertificates {
   readonly authority: string;
   readonly server: Certified;
+  /** A separate authority, so that no user's certificate can pass for the proxy's. */
+  readonly proxyAuthority: string;
+  readonly proxyClient: Certified;
   readonly administrator: Certified;
 }
 
@@ -44,11 +48,14 @@ export async function certificatesFor(
   now: number,
 ): Promise<ApiCertificates> {
   const authority = await derivedAuthority(secret, `troupe ${cluster} api`, now, AUTHORITY_MS);
+  const proxy = await derivedAuthority(secret, `troupe ${cluster} front proxy`, now, AUTHORITY_MS);
   const inPods = NAMES.map((_name, index) => NAMES.slice(0, index + 1).join('.'));
   const names = [...new Set([...addresses, '127.0.0.1', 'localhost', ...inPods])];
   const admin = { name: 'admin', groups: [ADMINISTRATORS] };
   return {
     authority: authority.certificate,
+    proxyAuthority: proxy.certificate,
+    proxyClient: await newClientCertificate(proxy, { name: PROXY_NAME, groups: [] }, now, CERTIFICATE_MS),
     server: await newServerCertificate(authority, names, now, CERTIFICATE_MS),
     administrator: await newClientCertificate(authority, admin, now, CERTIFICATE_MS),
   };

@@ -10,6 +10,7 @@ import { clientOf } from '../../messaging/client/index.ts';
 import type { World } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import { certificatesFor } from './certificates.ts';
+import { publishAuthentication } from './extension-authentication.ts';
 import { acceptTunnels, publishAuthority, serviceAddresses } from './in-cluster.ts';
 import { kubeconfigText } from './kubeconfig.ts';
 
@@ -40,9 +41,16 @@ export async function serveOnLoopback(cluster: string, world: World): Promise<Lo
       addresses,
       Date.now(),
     );
-    const tls = { ...certificates.server, clientAuthority: certificates.authority };
+    const tls = {
+      ...certificates.server,
+      proxyClient: certificates.proxyClient,
+      clientAuthority: certificates.authority,
+    };
     gateway = await startGateway({ client, address: '127.0.0.1', port: 0, tls, clock, random, trace });
     if (await publishAuthority(world, cluster, { certificate: certificates.authority, isTemporary: true })) {
+      await publishAuthentication(client, certificates).catch(({ message }) =>
+        trace.log('warn', 'extension-apiserver-authentication was not published', { message }),
+      );
       closeTunnels = acceptTunnels({ bus, clock }, cluster, { host: '127.0.0.1', port: gateway.port });
     }
     const kubeconfigPath = join(directory, 'kubeconfig');

@@ -11,6 +11,7 @@ import { isLoopback, writePrivate } from '../nats-server/index.ts';
 import { type Place, type Plan, placeOf, readPlan } from '../place.ts';
 import { type ApiCertificates, certificatesFor, secretOf } from './certificates.ts';
 import { announce } from './endpoints.ts';
+import { publishAuthentication } from './extension-authentication.ts';
 import { acceptTunnels, publishAuthority, serviceAddresses } from './in-cluster.ts';
 import { kubeconfigText } from './kubeconfig.ts';
 
@@ -24,6 +25,8 @@ const PATIENT_ATTEMPTS = 5;
 const RENEW_MS = 86_400_000;
 /** A request of kubectl is told so soon that the cluster does not answer. */
 const REQUEST_MS = 10_000;
+/** Longer than the longest timeout of a webhook. */
+const PENDING_WRITE_MS = 34_000;
 const WITHDRAW_MS = 1_000;
 
 export interface OpenGatewayOptions {
@@ -76,15 +79,26 @@ interface Kept {
 async function keepOpen(kept: Kept): Promise<void> {
   const { cluster, world, signal, place } = kept;
   const { clock, trace } = world;
-  const client = clientOf({ ...world, cluster, requestTimeoutMs: REQUEST_MS });
+  const client = clientOf({
+    ...world,
+    cluster,
+    requestTimeoutMs: REQUEST_MS,
+    pendingWriteMs: PENDING_WRITE_MS,
+  });
   try {
-    const opened = await persistently(kept, (attempt) => open(kept, client, attempt));
+    const opened = await persistently(kept, 'the Kubernetes API cannot be served yet', (attempt) =>
+      open(kept, client, attempt),
+    );
     if (!opened) return;
     const { gateway, address, certificates } = opened;
     const { url, port } = gateway;
     trace.log('info', 'the Kubernetes API is served', { url, kubeconfig: place.kubeconfig });
     const withdraw = isLoopback(address) ? undefined : announce({ client, clock, trace, address, port });
     const closeTunnels = acceptTunnels(world, cluster, { host: address, port });
+    // In the background: a failing webhook can deny this write, and the API is needed to remove the webhook.
+    void persistently(kept, 'extension-apiserver-authentication cannot be published yet', async () =>
+      publishAuthentication(client, await certificates()),
+    );
     while (!signal.aborted) {
       const made = await certificates();
       gateway.renew(tlsOf(made));
@@ -126,6 +140,7 @@ async function open(kept: Kept, client: Client, attempt: number): Promise<Opened
 /** Tries until it can be done; resolves to undefined when `signal` is aborted before. */
 async function persistently<T>(
   { world: { clock, trace }, signal }: Kept,
+  failure: string,
   work: (attempt: number) => Promise<T>,
 ): Promise<T | undefined> {
   for (let attempt = 0; !signal.aborted; attempt += 1) {
@@ -134,15 +149,15 @@ async function persistently<T>(
     } catch (error) {
       const againInMs = backOff(attempt, FIRST_RETRY_MS, MOST_RETRY_MS);
       const { message } = error as Error;
-      trace.log('warn', 'the Kubernetes API cannot be served yet', { message, againInMs });
+      trace.log('warn', failure, { message, againInMs });
       await clock.sleep(againInMs, signal);
     }
   }
   return undefined;
 }
 
-function tlsOf({ server, authority }: ApiCertificates): Tls {
-  return { ...server, clientAuthority: authority };
+function tlsOf({ server, authority, proxyClient }: ApiCertificates): Tls {
+  return { ...server, proxyClient, clientAuthority: authority };
 }
 
 /** The port of the time before; 0 when there was none. */

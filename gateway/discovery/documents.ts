@@ -1,6 +1,5 @@
 // Discovery: which groups, versions and resources there are, in the form that a client asks for. Newer clients read it
 // all in two answers and cache those for hours; older ones ask for each version. Pure.
-import { byPriority } from '../../schemas/custom/custom-kind.ts';
 import { VERSION } from '../../schemas/version.ts';
 import type { ValueAnswer } from '../answers.ts';
 import type { Resource, Resources } from './resources.ts';
@@ -28,7 +27,7 @@ export function groupsAnswer(served: Resources, isCore: boolean, accept: string 
   if (form) {
     const items = groupsOf(shown).map(([name, versions]) => ({
       metadata: { name, creationTimestamp: null },
-      versions: versions.sort(byVersion).map((groupVersion) => aggregated(served, groupVersion)),
+      versions: versions.map((groupVersion) => aggregated(served, groupVersion)),
     }));
     const value = {
       kind: 'APIGroupDiscoveryList',
@@ -47,7 +46,7 @@ export function groupsAnswer(served: Resources, isCore: boolean, accept: string 
 export function groupDocument(served: Resources, name: string): object | undefined {
   const versions = [...served.keys()]
     .filter((groupVersion) => groupVersion.startsWith(`${name}/`))
-    .sort(byVersion)
+
     .map((groupVersion) => ({ groupVersion, version: versionOf(groupVersion) }));
   if (versions.length === 0) return undefined;
   return { kind: 'APIGroup', apiVersion: 'v1', name, versions, preferredVersion: versions[0] };
@@ -111,8 +110,4 @@ function groupOf(groupVersion: string): string {
 
 function versionOf(groupVersion: string): string {
   return groupVersion.slice(groupVersion.indexOf('/') + 1);
-}
-
-function byVersion(left: string, right: string): number {
-  return byPriority(versionOf(left), versionOf(right));
 }

@@ -3,7 +3,8 @@
 
 import { sha256 } from '../../messaging/system/digest.ts';
 import { REVIEWS } from '../../schemas/access/reviews.ts';
-import { resourceOf } from '../../schemas/kind.ts';
+import { byPriority } from '../../schemas/custom/custom-kind.ts';
+import { groupOf, resourceOf, versionOf } from '../../schemas/kind.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { METRICS_VERSION } from '../../schemas/usage.ts';
 
@@ -24,12 +25,11 @@ export interface Resource {
 }
 
 const ALL = ['create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'update', 'watch'];
-/** Written by nodes and hosts alone. */
-const READ_ONLY: Readonly<Record<string, readonly string[]>> = { events: ['get', 'list', 'watch'] };
 
 type Part = Pick<Resource, 'kind' | 'group' | 'version' | 'verbs'>;
 
 const SCALE: Part = { kind: 'Scale', group: 'autoscaling', version: 'v1', verbs: ['get', 'patch', 'update'] };
+const PROXY = ['create', 'delete', 'get', 'patch', 'update'];
 const STREAM = ['create', 'get'];
 
 /** What can be asked of objects beside themselves, their status and their scale. */
@@ -46,7 +46,9 @@ const PARTS: Readonly<Record<string, Readonly<Record<string, Part>>>> = {
     log: { kind: 'Pod', verbs: ['get'] },
     resize: { kind: 'Pod', verbs: ['get', 'patch', 'update'] },
     portforward: { kind: 'PodPortForwardOptions', verbs: STREAM },
+    proxy: { kind: 'PodProxyOptions', verbs: PROXY },
   },
+  services: { proxy: { kind: 'ServiceProxyOptions', verbs: PROXY } },
 };
 
 const reviews = (groupVersion: string): [string, Resource[]] => [
@@ -75,7 +77,16 @@ export function resourcesFor(kinds: readonly Kind[]): Resources {
   const found = new Map<string, readonly Resource[]>();
   for (const kind of kinds)
     found.set(kind.apiVersion, [...(found.get(kind.apiVersion) ?? []), ...resourcesOf(kind)]);
-  return new Map([...found, ...OTHERS]);
+  const all = [...new Map([...found, ...OTHERS])].map(([apiVersion, resources]) => ({
+    apiVersion,
+    resources,
+  }));
+  const groups = all.map(groupOf);
+  all.sort(
+    (a, b) =>
+      groups.indexOf(groupOf(a)) - groups.indexOf(groupOf(b)) || byPriority(versionOf(a), versionOf(b)),
+  );
+  return new Map(all.map(({ apiVersion, resources }) => [apiVersion, resources]));
 }
 
 function resourcesOf(served: Kind): Resource[] {
@@ -85,7 +96,7 @@ function resourcesOf(served: Kind): Resource[] {
     singularName: singular,
     namespaced,
     kind,
-    verbs: READ_ONLY[plural] ?? ALL,
+    verbs: ALL,
     ...(shortNames.length > 0 && { shortNames }),
     ...(categories.length > 0 && { categories }),
     ...(!served.resource && { storageVersionHash: storageVersionHash(served) }),

@@ -56,6 +56,7 @@ export class SimProcess {
     this.name = name;
     this.clock = new ProcessClock(timeline);
     this.world = {
+      isSimulated: true,
       clock: this.clock,
       random,
       bus: this.wrapBus(network.bus(name)),

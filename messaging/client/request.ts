@@ -20,6 +20,7 @@ export interface Requester {
   readonly subjects: Subjects;
   readonly onBehalfOf?: UserInfo;
   readonly requestTimeoutMs: number;
+  readonly pendingWriteMs?: number;
   readonly onRepeat: (reason: TroupeError) => void;
   /** Told of whatever an answer warns of. */
   readonly onWarning: (warning: string) => void;
@@ -60,7 +61,8 @@ export async function ask(requester: Requester, request: ApiRequest): Promise<Ap
   const subject = subjects.api(request.verb, request.id);
   const headers = requestHeaders(requester, request.options);
   const data = request.body === undefined ? EMPTY : encode(request.body);
-  const endsAt = clock.monotonic() + requestTimeoutMs;
+  const startedAt = clock.monotonic();
+  let endsAt = startedAt + requestTimeoutMs;
   const isRead = request.verb === 'get' || request.verb === 'list' || request.verb === ACCESS_VERB;
   let unsure = false;
   /** What the last attempt that was answered was told. */
@@ -88,6 +90,8 @@ export async function ask(requester: Requester, request: ApiRequest): Promise<Ap
       if (!mayPass || error.details.causes !== undefined) throw noteRepeated(error, unsure);
       unsure ||= error.code === 'TIMEOUT';
       if (error.code !== 'TIMEOUT') told = error;
+      const isPending = !isRead && error.code === 'TIMEOUT';
+      endsAt = startedAt + ((isPending && requester.pendingWriteMs) || requestTimeoutMs);
       const pauseMs = pauseAfter(attempt, random);
       if (clock.monotonic() + pauseMs >= endsAt) throw givenUp(error, told);
       requester.onRepeat(error);

@@ -19,6 +19,8 @@ export interface ClientOptions {
   readonly onBehalfOf?: UserInfo;
   /** Timeout of one request, including retries. Default 30,000. */
   readonly requestTimeoutMs?: number;
+  /** Timeout of a write that a host may be working on, as during a webhook call. Default: `requestTimeoutMs`. */
+  readonly pendingWriteMs?: number;
   /** Called for each warning about an accepted request, such as an unknown field. */
   readonly onWarning?: (warning: string) => void;
   /** Called for each failed attempt that will be retried. */

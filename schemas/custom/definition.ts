@@ -1,6 +1,12 @@
 // The kind CustomResourceDefinition, apiextensions.k8s.io/v1.
 import type * as t from 'io-ts';
 import { name } from '../columns/column.ts';
+import {
+  checkClientConfig,
+  checkReviewVersions,
+  clientConfig,
+  HTTPS_PORT,
+} from '../extension/client-config.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -51,15 +57,14 @@ const version = struct(
   },
 );
 
+const webhook = struct('WebhookConversion', { clientConfig, conversionReviewVersions: list(text) }, {});
+export type ConversionWebhook = t.TypeOf<typeof webhook>;
+
 const spec = struct(
   'CustomResourceDefinitionSpec',
   { group: text, names, scope: choice('Namespaced', 'Cluster'), versions: list(version) },
   {
-    conversion: struct(
-      'CustomResourceConversion',
-      {},
-      { strategy: choice('None', 'Webhook'), webhook: anything },
-    ),
+    conversion: struct('CustomResourceConversion', {}, { strategy: choice('None', 'Webhook'), webhook }),
     preserveUnknownFields: flag,
   },
 );
@@ -94,13 +99,14 @@ export const definitionKind: Kind = {
     own.names.singular ||= own.names.kind.toLowerCase();
     own.names.listKind ||= `${own.names.kind}List`;
     own.conversion = { strategy: 'None', ...own.conversion };
+    const service = own.conversion.webhook?.clientConfig.service;
+    if (service) service.port ??= HTTPS_PORT;
     return definition;
   },
   rules(definition: CustomResourceDefinition, findings) {
-    const { versions, conversion, preserveUnknownFields } = definition.spec!;
+    const { versions, preserveUnknownFields } = definition.spec!;
     checkNames(definition, findings);
-    if (conversion?.strategy === 'Webhook' || conversion?.webhook)
-      findings.forbidden('spec.conversion', 'conversion webhooks are not supported');
+    checkConversion(definition, findings);
     if (preserveUnknownFields)
       findings.forbidden(
         'spec.preserveUnknownFields',
@@ -127,6 +133,17 @@ export const definitionKind: Kind = {
     }
   },
 };
+
+function checkConversion({ spec: own }: CustomResourceDefinition, findings: Findings): void {
+  const { strategy, webhook } = own!.conversion!;
+  const path = 'spec.conversion.webhook';
+  if (strategy === 'Webhook' && !webhook) findings.required(path, 'required when strategy is set to Webhook');
+  if (!webhook) return;
+  if (strategy !== 'Webhook')
+    findings.forbidden(path, 'should not be set when strategy is not set to Webhook');
+  checkClientConfig(webhook.clientConfig, `${path}.clientConfig`, findings);
+  checkReviewVersions(webhook.conversionReviewVersions, `${path}.conversionReviewVersions`, findings);
+}
 
 function checkNames({ metadata, spec: own }: CustomResourceDefinition, findings: Findings): void {
   const {

@@ -15,7 +15,7 @@ const serviceSpec = struct(
     group: text,
     groupPriorityMinimum: meta(int32, 'Orders the delegated groups in discovery, highest first.'),
     version: text,
-    versionPriority: meta(int32, 'Orders the versions of the group, highest first.'),
+    versionPriority: meta(int32, 'Orders the delegated versions of the group, highest first.'),
   },
   {
     caBundle,

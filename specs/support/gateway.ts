@@ -74,7 +74,7 @@ export async function gatewayOf(client: Client, limits?: Partial<GatewayLimits>)
     client,
     address: '127.0.0.1',
     port: 0,
-    tls: { ...server, clientAuthority: authority.certificate },
+    tls: { ...server, proxyClient: admin, clientAuthority: authority.certificate },
     clock: client.clock,
     random: systemRandom(),
     trace: silentTrace,

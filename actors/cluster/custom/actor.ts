@@ -12,6 +12,7 @@ import { Findings } from '../../../schemas/findings.ts';
 import { groupOf } from '../../../schemas/kind.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
 import { invalid } from '../../../schemas/validate.ts';
+import { whySimulated } from '../../extension/call.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import { deleteObject, writeObjects } from '../../kernel/dispatch/writes.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
@@ -35,6 +36,18 @@ export const CustomResourceDefinition = defineKind({
       isEmpty: await deleteObjects(scope),
     }),
   },
+  plugins: [
+    {
+      name: 'SimulatedConversionWarning',
+      kinds: [definitionKind.plural],
+      validate({ object, warn }, host) {
+        const webhook = (object as Definition).spec!.conversion?.webhook;
+        const why = webhook && whySimulated(webhook.clientConfig, host);
+        if (why)
+          warn(`the conversion webhook will be skipped, so versions differ only in apiVersion: ${why}`);
+      },
+    },
+  ],
   checkLimits(before, after, { view }) {
     if (!before) checkNamesFree(after as Definition, view);
   },

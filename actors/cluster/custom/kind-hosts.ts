@@ -6,6 +6,7 @@ import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
 import { RoleBinding } from '../../access/roles.ts';
+import { WEBHOOK_CONFIGURATIONS } from '../../extension/webhooks.ts';
 import { Host } from '../../kernel/host.ts';
 import type { HostOptions } from '../../kernel/host-options.ts';
 import { KERNEL_LIMITS } from '../../kernel/limits.ts';
@@ -49,7 +50,13 @@ export async function startKindHosts({
     for (const definition of definitions) {
       const opened = await openBuckets(shared);
       await publish(definition, shared, opened.settled.shards);
-      const known = [...KINDS.map(passiveActor), RoleBinding, ResourceQuota, definition];
+      const known = [
+        ...KINDS.map(passiveActor),
+        ...WEBHOOK_CONFIGURATIONS,
+        RoleBinding,
+        ResourceQuota,
+        definition,
+      ];
       const own = { definitions: known, hostedKind: definition.kind.plural, sharedRule: garbageCollection() };
       hosts.unshift(await Host.start({ ...shared, ...own, view: view ?? hosts[0]?.view }, opened));
     }

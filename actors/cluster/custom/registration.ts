@@ -2,34 +2,39 @@
 import { idOfKey } from '../../../messaging/identity.ts';
 import { customKind, storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import { type CustomResourceDefinition, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
+import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { validateUpdate } from '../../../schemas/validate.ts';
+import type { Caller } from '../../extension/call.ts';
+import { withConversion } from '../../extension/conversion.ts';
 import type { Host } from '../../kernel/host.ts';
 import type { ActorDefinition } from '../../kernel/registry/definition.ts';
 import { passiveActor } from '../../kernel/registry/passive.ts';
 import { scale } from '../../workload/scale.ts';
 
-export function registerCustomKinds({
-  view,
-  registry,
-  hostedKind,
-}: Pick<Host, 'view' | 'registry' | 'hostedKind'>): void {
+export function registerCustomKinds(host: Caller & Pick<Host, 'registry' | 'hostedKind'>): void {
+  const { view, registry, hostedKind } = host;
   view.onEach([definitionKind.plural], ({ key, now }) => {
     const plural = storagePlural(idOfKey(key).name);
     // The host of a user's kind has the definition with the machine.
     if (plural === hostedKind) return;
-    if (now) registry.set(definitionFor(now.record.object as CustomResourceDefinition, now.revision));
+    if (now) registry.set(definitionFor(now.record.object as CustomResourceDefinition, now.revision, host));
     else registry.delete(plural);
   });
 }
 
-function definitionFor(definition: CustomResourceDefinition, revision: number): ActorDefinition {
-  const stored = customKind(definition);
+function definitionFor(
+  definition: CustomResourceDefinition,
+  revision: number,
+  caller: Caller,
+): ActorDefinition {
+  const convertible = (kind: Kind) => withConversion(kind, definition.spec!.conversion?.webhook, caller);
+  const stored = convertible(customKind(definition));
   const isHosted = Boolean(definition.metadata.annotations?.[HOSTED]);
   // The status of a user's kind comes from its machine.
   const versions = stored.versions!.map((kind) => ({
-    ...kind,
+    ...convertible(kind),
     revision,
     ...(isHosted && { status: undefined }),
   }));

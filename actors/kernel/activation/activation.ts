@@ -24,7 +24,7 @@
 import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { admit } from '../admission/pipeline.ts';
+import { admitOnce } from '../admission/slow-results.ts';
 import { checkObjectSize } from '../api/sizes.ts';
 import type { VerbOutcome } from '../api/verbs.ts';
 import { RECONCILE } from '../dispatch/observation.ts';
@@ -171,7 +171,7 @@ export class Activation {
           mail = this.reconciler.observe(mail, held.now, this.host.world.clock.now());
         }
         decision = isVerb(mail.event)
-          ? await admit(this, mail, held.now, this.host, (outcome) => this.decide(mail, outcome))
+          ? await admitOnce(this, mail, held.now, this.host, (outcome) => this.decide(mail, outcome))
           : this.decide(mail);
       } catch (error) {
         if (presumed) held.forget();

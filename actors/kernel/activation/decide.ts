@@ -147,8 +147,7 @@ export function decideVerb(
   loaded: Loaded | undefined,
   context: DecideContext,
 ): Decision {
-  const headers: Record<string, string> = { [HEADER.result]: outcome.result };
-  if (outcome.warnings.length > 0) headers[HEADER.warning] = JSON.stringify(fewOf(outcome.warnings));
+  const headers = headersOf(outcome);
   const { object } = outcome;
   const isEnding = object.metadata.deletionTimestamp !== undefined;
   if (loaded?.record.actor.quarantine && isEnding && (mail.event.type === 'object.delete' || outcome.event)) {
@@ -175,6 +174,15 @@ function end(object: KubeObject, before: ActorRecord, mail: Mail): Decision {
   };
   const fact = remove ? 'deleted' : 'deleting';
   return { ...nothing(undefined), record: { object, actor }, remove, object, fact };
+}
+
+export function headersOf({
+  result,
+  warnings,
+}: Pick<VerbOutcome, 'warnings'> & { result?: string }): Record<string, string> {
+  const headers: Record<string, string> = result ? { [HEADER.result]: result } : {};
+  if (warnings.length > 0) headers[HEADER.warning] = JSON.stringify(fewOf(warnings));
+  return headers;
 }
 
 /** As many warnings as a header should carry. */

@@ -6,6 +6,7 @@ import { decodeObject } from '../../../schemas/validate.ts';
 import { pluginOf } from '../registry/admission.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import type { AdmissionHost, AdmissionPlugin, AdmissionRequest, Operation } from './plugin.ts';
+import { WEBHOOK_ORDER } from './plugin.ts';
 
 const WRITES: readonly Operation[] = ['CREATE', 'UPDATE'];
 
@@ -35,8 +36,7 @@ export function runPhase(
   host: AdmissionHost,
 ): Promise<void> | undefined {
   const accept = (result: unknown) => {
-    if (phase === 'mutate' && result)
-      request.object = orThrow(decodeObject(result, { strict: false, kind: request.kind })).object;
+    if (phase === 'mutate' && result) request.object = decodeMutated(result, request);
   };
   try {
     for (let index = 0; index < chain.length; index += 1) {
@@ -53,6 +53,29 @@ export function runPhase(
   } catch (error) {
     return fail(error);
   }
+}
+
+/** The body of an action, such as a Scale, is checked by its verb instead. */
+export function decodeMutated(value: unknown, { kind, object }: AdmissionRequest): KubeObject {
+  return object.kind === kind.kind
+    ? orThrow(decodeObject(value, { strict: false, kind })).object
+    : (value as KubeObject);
+}
+
+/** Gives what webhooks added, such as a sidecar, the defaults of the built-in plugins. */
+export async function mutateAgain(
+  chain: readonly AdmissionPlugin[],
+  request: PendingRequest,
+  host: AdmissionHost,
+): Promise<void> {
+  const again = { ...request, body: request.object };
+  await runPhase(
+    'mutate',
+    chain.filter(({ order = 0 }) => order < WEBHOOK_ORDER),
+    again,
+    host,
+  );
+  request.object = again.object;
 }
 
 function fail(error: unknown): never {

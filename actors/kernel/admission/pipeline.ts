@@ -4,19 +4,20 @@
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { deleteOptionsOf, isDryRun } from '../../../messaging/verb-options.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import { inVersion } from '../../../schemas/kind.ts';
+import { converted, inVersion } from '../../../schemas/kind.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { ActivationHost, ActiveActor } from '../activation/activation-host.ts';
 import { type Decision, type Loaded, verbOf } from '../activation/decide.ts';
 import type { Mail } from '../activation/mailbox.ts';
 import { withManagedFields } from '../api/ownership/managed-fields.ts';
 import { performVerb, type VerbOutcome } from '../api/verbs.ts';
-import { type PendingRequest, runPhase } from './chain.ts';
+import { objectRevisionOf } from '../store/record.ts';
+import { mutateAgain, type PendingRequest, runPhase } from './chain.ts';
 import type { CommitListener } from './plugin.ts';
 
 /** Admits a write verb and returns the decision to commit. `step` steps the machine with the admitted object. */
 export async function admit(
-  { id, definition }: ActiveActor,
+  { id, definition }: Pick<ActiveActor, 'id' | 'definition'>,
   mail: Mail,
   loaded: Loaded | undefined,
   host: ActivationHost,
@@ -36,7 +37,9 @@ export async function admit(
   const stored = definition.kind;
   const kind = stored.versions?.find(({ apiVersion }) => apiVersion === options.version) ?? stored;
   const current = loaded && {
-    object: inVersion(loaded.record.object, kind),
+    object: kind.convertAll
+      ? await converted(loaded.record.object, kind)
+      : inVersion(loaded.record.object, kind),
     revision: loaded.revision,
     actor: loaded.record.actor,
   };
@@ -57,23 +60,27 @@ export async function admit(
   const request: PendingRequest = {
     id,
     kind,
+    storedKind: stored,
     operation: verb === 'delete' ? 'DELETE' : loaded ? 'UPDATE' : 'CREATE',
     subresource: options.subresource as string | undefined,
     object: resume(steps),
     oldObject: current?.object,
     revision: current?.revision,
+    resourceVersion: loaded && objectRevisionOf(loaded),
     user: mail.user,
     from: mail.from,
     requestId: mail.id,
     body,
     options,
     dryRun,
-    warn: (text) => void warnings.push(text),
+    warn: (text) => void (warnings.includes(text) || warnings.push(text)),
     afterCommit: (listener) => void afterCommit.push(listener),
   };
   const chain = host.registry.pluginsFor(id.plural, request.operation);
+  const decoded = request.object;
   const mutating = runPhase('mutate', chain, request, host);
   if (mutating) await mutating;
+  if (request.object !== decoded) await mutateAgain(chain, request, host);
   const { object: valid, event, result, warnings: own } = resume<VerbOutcome>(steps, request.object);
   warnings.unshift(...own);
   if (verb !== 'delete') request.object = valid;
@@ -81,7 +88,7 @@ export async function admit(
   const validating = runPhase('validate', chain, request, host);
   if (validating) await validating;
 
-  const object = inVersion(valid, stored);
+  const object = stored.convertAll ? await converted(valid, stored) : inVersion(valid, stored);
   const decide = (outcome: VerbOutcome) => {
     try {
       return dryRun ? orRefuse(() => step(outcome)) : step(outcome);

@@ -8,11 +8,14 @@ import type { Notes } from '../events/notes.ts';
 import type { Router } from '../sharding/router.ts';
 import type { View } from '../store/view.ts';
 
+export const WEBHOOK_ORDER = 100;
+
 export type Operation = 'CREATE' | 'UPDATE' | 'DELETE' | 'CONNECT';
 
 /** What a plugin can use of the host that admits the request. */
 export interface AdmissionHost {
   readonly world: World;
+  readonly cluster: string;
   readonly view: View;
   readonly bucket: Bucket;
   /** Records Kubernetes Events. */
@@ -25,6 +28,8 @@ export interface AdmissionRequest<T = KubeObject<any, any>> {
   readonly id: ActorId;
   /** In the version of the request. */
   readonly kind: Kind;
+  /** The storage version, which lists the served ones. */
+  readonly storedKind: Kind;
   readonly operation: Operation;
   readonly subresource: string | undefined;
   /** Decoded, with defaults. A new object has its uid after `mutate`. For DELETE, the stored object. */
@@ -33,6 +38,8 @@ export interface AdmissionRequest<T = KubeObject<any, any>> {
   readonly oldObject: T | undefined;
   /** The revision of `oldObject`. */
   readonly revision: number | undefined;
+  /** The revision at which `oldObject` itself last changed. */
+  readonly resourceVersion?: number;
   /** Undefined for the administrator and for controllers. */
   readonly user: UserInfo | undefined;
   /** `api`, `host`, `node/NAME`, or the actor that sent the request. */
@@ -53,19 +60,22 @@ export interface AdmissionRequest<T = KubeObject<any, any>> {
 export type CommitListener = (result: number | undefined | 'unsure') => void;
 
 /**
- * A hook denies a request by throwing a TroupeError. It may be asynchronous, and it runs again when a commit is retried.
+ * A hook denies a request by throwing a TroupeError. It may be asynchronous, and runs again when a commit is retried.
  */
 export interface AdmissionPlugin<T = any> {
   readonly name: string;
   /** Plurals of the kinds that it admits. Default: all. */
   readonly kinds?: readonly string[];
-  /** Default: CREATE and UPDATE, which includes updates of subresources. */
+  /** Default: CREATE and UPDATE, also of the status. CONNECT adds all the subresources in actions.ts. */
   readonly operations?: readonly Operation[];
+  /** False while the plugin has nothing to do, which saves preparing an action's request. */
+  isActive?(host: AdmissionHost): boolean;
   /** Lower runs first in each phase. Default 0; webhooks have 100. */
   readonly order?: number;
   /**
    * Runs before the object is validated. Either changes `request.object` in place, keeping it well-typed and
-   * defaulted, or returns an object, which is decoded and defaulted again. Must change nothing for DELETE.
+   * defaulted, or returns an object, which is decoded and defaulted again. Must change nothing for DELETE. Runs a
+   * second time after a webhook has changed the object.
    */
   mutate?(request: AdmissionRequest<T>, host: AdmissionHost): unknown;
   /** Runs on the valid, final object. */

@@ -20,15 +20,17 @@ import type { UserInfo } from '../../../schemas/access/user.ts';
 import { definitionKind } from '../../../schemas/custom/definition.ts';
 import { DISCOVERY } from '../../../schemas/discovery.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { inVersion } from '../../../schemas/kind.ts';
+import { converted, inVersion } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { VERSION } from '../../../schemas/version.ts';
+import type { ActivationHost } from '../activation/activation-host.ts';
+import { headersOf } from '../activation/decide.ts';
+import { admitAction } from '../admission/actions.ts';
 import { writeNodeEvent } from '../events/node-events.ts';
 import { isPastRead, PastReads } from '../history/past-reads.ts';
 import type { VerbHost } from '../registry/definition.ts';
 import { discover, servedKind, unknownKind } from '../registry/discovery.ts';
-import type { Registry } from '../registry/registry.ts';
 import { criteriaOf } from './listing.ts';
 import type { NodeRules } from './node-rules.ts';
 import { Reads, type Reply } from './reads.ts';
@@ -42,7 +44,7 @@ import { EVENT_VERBS, write } from './writes.ts';
 import { withJsonBody } from './yaml-body.ts';
 
 export interface DoorOptions {
-  readonly host: VerbHost & { readonly registry: Registry };
+  readonly host: VerbHost & ActivationHost;
   readonly events: Bucket;
   /** Without them nodes are not served. */
   readonly nodeRules?: NodeRules;
@@ -176,22 +178,18 @@ export class Door {
     const preparing = host.registry.get(kind.plural)?.beforeRequest?.(host);
     if (preparing) await preparing;
     switch (address.verb) {
-      case 'get':
-        return isPast
+      case 'get': {
+        const reply = isPast
           ? { value: await this.past.get(kind, address, options) }
-          : this.get(kind, address, options);
+          : await this.get(kind, address, options);
+        return kind.convertAll
+          ? { ...reply, value: await converted(reply.value as KubeObject, kind) }
+          : reply;
+      }
       case 'history':
         return { value: await this.past.history(kind, address, options) };
       case 'list':
-        if (isPast)
-          return {
-            value: await this.past.list(
-              kind,
-              criteriaOf(kind, address.namespace, options, address.name),
-              options,
-            ),
-          };
-        return this.reads.list(kind, criteriaOf(kind, address.namespace, options, address.name), options);
+        return this.list(kind, address, options);
       case 'watch': {
         const given = { message, signal: this.closing.signal };
         await this.reads.watch(
@@ -206,15 +204,25 @@ export class Door {
       case 'exec':
       case 'attach':
       case 'portforward':
-        await this.stream(address, message);
+        await this.stream(address, message, user);
         return undefined;
       case 'usage':
         return usageReply(this.options.host, kind, address, options);
       default:
         if (this.own.has(address.verb)) return this.performOwn(address, message, options, user);
-        await write(host, { kind, address, message, options, user });
+        await write(host, { kind, address, message, options, user, events: this.options.events });
         return undefined;
     }
+  }
+
+  private async list(kind: Kind, { namespace, name }: ApiAddress, options: Options): Promise<Reply> {
+    const criteria = criteriaOf(kind, namespace, options, name);
+    const reply = isPastRead('list', options)
+      ? { value: await this.past.list(kind, criteria, options) }
+      : await this.reads.list(kind, criteria, options);
+    const page = reply.value as { items: KubeObject[] };
+    if (kind.convertAll) page.items = await kind.convertAll(page.items);
+    return reply;
   }
 
   /** A `resourceVersion` that is not one of the object's own is read like `asOf`. */
@@ -262,16 +270,22 @@ export class Door {
     if (!perform) throw new TroupeError('UNSUPPORTED', `${id.plural} do not support ${verb}`);
     const body = decode(message.data);
     checkDepth(body);
-    return { value: await perform(id, body, host, { id: idOf(message.headers), options, user }) };
+    const warnings: string[] = [];
+    const warn = (text: string) => void warnings.push(text);
+    const read = () => perform(id, undefined, host, {});
+    const admitted = await admitAction({ verb, ...id }, { body, options, user, warn, read }, host);
+    const value = await perform(id, admitted, host, { id: idOf(message.headers), options, user });
+    return { value, headers: headersOf({ warnings }) };
   }
 
   /** The node that runs the pod streams straight to whoever asked. */
-  private async stream(address: ApiAddress, message: Message): Promise<void> {
+  private async stream(address: ApiAddress, message: Message, user?: UserInfo): Promise<void> {
     const { host } = this.options;
     const { verb, plural } = address;
     if (plural !== 'pods')
       throw new TroupeError('UNSUPPORTED', `${plural} do not support ${verb}: only pods do`);
     const { node, body } = streamOrder(verb, await this.reads.object(address), decode(message.data));
+    await admitAction(address, { body, options: {}, user, warn: () => {} }, host);
     host.world.bus.publish(host.subjects.node(node, verb), encode(body), message.headers, message.reply);
   }
 }

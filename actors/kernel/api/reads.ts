@@ -109,7 +109,8 @@ export class Reads {
       criteria,
       after: position?.after,
       limit: Number(options.limit ?? 0),
-      maxBytes: pageBytes(bus),
+      // Conversion can enlarge the objects.
+      maxBytes: pageBytes(bus) / (kind.convertAll ? 2 : 1),
     });
     return late ? { value, headers: aged(view.revision) } : { value };
   }

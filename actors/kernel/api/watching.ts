@@ -12,6 +12,7 @@ import { changesSince } from '../store/history.ts';
 import { objectRevisionOf, present, presentRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import type { Change, ViewEntry } from '../store/view-entry.ts';
+import { ConversionQueue } from './conversion-queue.ts';
 import { type Criteria, inNamespace, passes, selected } from './listing.ts';
 
 /** How often a watcher is asked whether it is still there, and told that its host is. */
@@ -49,11 +50,15 @@ class WatchSender {
   private readonly ended = new AbortController();
   private readonly cleanups: (() => void)[] = [];
   private failure: TroupeError | undefined;
+  private readonly converting: ConversionQueue | undefined;
   private sent = 0;
   private unflushedBytes = 0;
 
   constructor(request: WatchRequest) {
     this.request = request;
+    const { convertAll } = request.kind;
+    this.converting =
+      convertAll && new ConversionQueue(convertAll, ({ code, message }) => this.fail(code, message));
   }
 
   async run(): Promise<void> {
@@ -65,6 +70,8 @@ class WatchSender {
       await this.start();
       while (!signal.aborted && clock.monotonic() < endsAt) {
         await clock.sleep(Math.min(KEEP_ALIVE_MS, endsAt - clock.monotonic()), signal);
+        // A bookmark must not overtake earlier events.
+        if (this.converting?.draining) continue;
         if (this.isOpen && clock.monotonic() < endsAt && (await isGone(this.request, this.numbered())))
           return;
       }
@@ -106,7 +113,7 @@ class WatchSender {
       if (!this.isOpen) return;
       this.send('ADDED', shown(seen));
       seen.compact();
-      if (this.unflushedBytes > FLUSH_BYTES) await this.flush();
+      if (this.isFull) await this.flush();
     }
     if (typeof from !== 'number') this.send('BOOKMARK', bookmark(kind, revision, from === 'objects'));
     while (this.isOpen && revision < view.revision) {
@@ -116,7 +123,7 @@ class WatchSender {
         this.show(change);
         change.before?.compact();
         change.now?.compact();
-        if (this.unflushedBytes > FLUSH_BYTES) await this.flush();
+        if (this.isFull) await this.flush();
       }
     }
     this.cleanups.push(view.onChange((change) => this.show(change), [kind.plural]));
@@ -135,12 +142,23 @@ class WatchSender {
 
   private send(type: EventType, object: unknown): void {
     if (!this.isOpen) return;
+    if (this.converting) this.converting.push(object as KubeObject, (result) => this.publish(type, result));
+    else this.publish(type, object);
+  }
+
+  private get isFull(): boolean {
+    return this.unflushedBytes + (this.converting?.bytes ?? 0) > FLUSH_BYTES;
+  }
+
+  private publish(type: EventType, object: unknown): void {
+    if (!this.isOpen) return;
     const data = encode({ type, object: inVersion(object as KubeObject, this.request.kind) });
     this.unflushedBytes += data.length;
     this.request.message.respond(data, this.numbered());
   }
 
   private async flush(): Promise<void> {
+    await this.converting?.draining;
     this.unflushedBytes = 0;
     await this.request.bus.flush();
   }
@@ -150,7 +168,7 @@ class WatchSender {
     return { [HEADER.id]: this.request.id, [HEADER.sequence]: String(this.sent) };
   }
 
-  private fail(code: 'GONE' | 'UNAVAILABLE', text: string): void {
+  private fail(code: TroupeError['code'], text: string): void {
     this.failure = new TroupeError(code, text);
     this.ended.abort();
   }

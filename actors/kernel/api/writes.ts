@@ -3,15 +3,17 @@
 import type { AnyEventObject } from 'xstate';
 import { decode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
-import type { Message } from '../../../messaging/ports.ts';
+import type { Bucket, Message } from '../../../messaging/ports.ts';
 import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { deleteOptionsOf } from '../../../messaging/verb-options.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { inVersion } from '../../../schemas/kind.ts';
+import { converted, inVersion } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import type { ActivationHost } from '../activation/activation-host.ts';
 import { respond } from '../activation/letters.ts';
+import { eventDefinition, writeEvent } from '../events/event-writes.ts';
 import type { VerbHost } from '../registry/definition.ts';
 import { hasHost } from '../registry/hosted.ts';
 import type { Done } from '../sharding/asking.ts';
@@ -31,15 +33,17 @@ interface WriteRequest {
   readonly kind: Kind;
   readonly address: ApiAddress;
   readonly message: Message;
+  /** The bucket of Events. */
+  readonly events: Bucket;
   readonly options: Options;
   readonly user: UserInfo | undefined;
 }
 
 export async function write(
-  host: VerbHost,
-  { kind: addressed, address, message, options, user }: WriteRequest,
+  host: VerbHost & ActivationHost,
+  { events, kind: addressed, address, message, options, user }: WriteRequest,
 ): Promise<void> {
-  const definition = host.registry.get(address.plural);
+  const definition = address.plural === 'events' ? eventDefinition : host.registry.get(address.plural);
   if (!definition) {
     throw new TroupeError('UNSUPPORTED', `${address.plural} cannot be written through the API`);
   }
@@ -67,18 +71,24 @@ export async function write(
   if (definition.isHosted) await checkHosted(host, kind);
   const custom = definition.kind.versions && { version: kind.apiVersion, mustHandle: verb === 'ask' };
   if (kind.namespaced && makes) await checkNamespace(host, { plural, namespace, name });
-  await host.ask(
-    { plural, namespace, name },
-    EVENT_VERBS.includes(verb) ? eventIn(body, kind, definition.isHosted) : { type: `object.${verb}`, body },
-    {
-      from: address.node === undefined ? 'api' : `node/${address.node}`,
-      id,
-      user,
-      options: { ...options, ...deletion, ...custom },
-      withinMs: patienceOf(host, message),
-    },
-    (done) => reply(host, message, kind, done),
-  );
+  const target = { plural, namespace, name };
+  const event = EVENT_VERBS.includes(verb)
+    ? eventIn(body, kind, definition.isHosted)
+    : { type: `object.${verb}`, body };
+  const sender = {
+    from: address.node === undefined ? 'api' : `node/${address.node}`,
+    id,
+    user,
+    options: { ...options, ...deletion, ...custom },
+    withinMs: patienceOf(host, message),
+  };
+  if (definition === eventDefinition) {
+    const mail = { ...sender, id: id ?? host.world.random.uuid(), event, answer: () => {} };
+    return reply(host, message, kind, await writeEvent(host, events, target, mail));
+  }
+  if (!kind.convertAll) return host.ask(target, event, sender, (done) => reply(host, message, kind, done));
+  const { value, headers } = await host.router.ask(target, event, sender);
+  reply(host, message, kind, { value: await converted(value as KubeObject, kind), headers });
 }
 
 /** So long that whoever asks hears what became of it, and not only that its time is over. */

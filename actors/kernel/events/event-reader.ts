@@ -58,39 +58,39 @@ export class EventReader implements BucketReader {
   }
 
   async get(key: string): Promise<Entry | undefined> {
-    const offset = await this.offset();
+    const offset = await revisionOffset(this.bucket);
     const entry = await this.bucket.get(key);
     return entry && shifted(entry, offset);
   }
 
   async getRevision(key: string, revision: number): Promise<Entry | undefined> {
-    const offset = await this.offset();
+    const offset = await revisionOffset(this.bucket);
     const entry = await this.bucket.getRevision(key, revision - offset);
     return entry && shifted(entry, offset);
   }
 
   async lastRevision(): Promise<number> {
-    return (await this.offset()) + (await this.bucket.lastRevision());
+    return (await revisionOffset(this.bucket)) + (await this.bucket.lastRevision());
   }
 
   async *watch(options: WatchOptions = {}): AsyncIterable<WatchEvent> {
     const recreated = new TroupeError('GONE', `bucket "${this.name}" was created again`);
-    const offset = await this.offset();
+    const offset = await revisionOffset(this.bucket);
     const fromRevision = options.fromRevision === undefined ? undefined : options.fromRevision - offset;
     if (fromRevision !== undefined && fromRevision < 1) throw recreated;
     let isFirst = true;
     for await (const event of this.bucket.watch({ ...options, fromRevision })) {
-      if (isFirst && offset !== (await this.offset())) throw recreated;
+      if (isFirst && offset !== (await revisionOffset(this.bucket))) throw recreated;
       isFirst = false;
       yield event.type === 'entry'
         ? { ...event, entry: shifted(event.entry, offset) }
         : shifted(event, offset);
     }
   }
+}
 
-  private async offset(): Promise<number> {
-    return Math.floor((await this.bucket.createdAt?.()) ?? 0) * REVISIONS_PER_MS;
-  }
+export async function revisionOffset(bucket: Bucket): Promise<number> {
+  return Math.floor((await bucket.createdAt?.()) ?? 0) * REVISIONS_PER_MS;
 }
 
 function shifted<T extends { readonly revision: number }>(value: T, offset: number): T {

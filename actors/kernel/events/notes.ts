@@ -1,17 +1,16 @@
-// Kubernetes Events: what happened to an object, in words, for `describe`. Repetitions are counted, not repeated; a
-// count goes on where the process before left it. They are a courtesy: kept for an hour in a bucket of their own,
+// Kubernetes Events: what happened to an object, in words, for `describe`. Repetitions are counted, not repeated.
+// They are a courtesy: kept for an hour in a bucket of their own,
 // dropped under load, and never waited for.
 
-import { decode, encode } from '../../../messaging/envelope.ts';
+import { encode } from '../../../messaging/envelope.ts';
 import { hashOf, toToken } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Trace } from '../../../messaging/ports.ts';
-import { hasCode } from '../../../schemas/errors.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { type Involved, type Occurrence, remember, SimilarNotes } from './similar-notes.ts';
 
 export interface NotesOptions {
   /** Where they are kept. */
-  readonly bucket: Pick<Bucket, 'get' | 'put' | 'update'>;
+  readonly bucket: Pick<Bucket, 'put' | 'update'>;
   readonly clock: Clock;
   readonly trace: Trace;
   /** Who tells: `kubelet`. */
@@ -22,11 +21,12 @@ export interface NotesOptions {
 }
 
 interface Counted {
+  readonly name: string;
   readonly key: string;
   count: number;
-  first: string;
-  /** What was stored before this process began to count has been added. */
-  isContinued: boolean;
+  readonly first: string;
+  /** A write has been attempted, so the key may exist. */
+  isSent: boolean;
   isUnderWay: boolean;
   /** It happened again while it was being written. */
   newer: Record<string, unknown> | undefined;
@@ -37,6 +37,7 @@ export class Notes {
   private readonly counted = new Map<string, Counted>();
   private readonly similar = new SimilarNotes();
   private underWay = 0;
+  private stamp = 0;
   /** Events not written because too many were under way, or were about one object. */
   dropped = 0;
 
@@ -49,8 +50,8 @@ export class Notes {
     const now = clock.now();
     const namespace = involved.namespace || 'default';
     const { identity, message } = this.similar.combined(involved, occurrence, now);
-    const name = `${involved.name}.${hashOf(`${component}/${instance}/${identity}`).toString(16)}`;
-    const counted = this.count(`events.${toToken(namespace)}.${toToken(name)}`, timestamp(now));
+    const counted = this.count(identity, namespace, involved.name, now);
+    const { name } = counted;
     const told = {
       apiVersion: 'v1',
       kind: 'Event',
@@ -70,18 +71,34 @@ export class Notes {
     else void this.write(counted, told);
   }
 
-  private count(key: string, now: string): Counted {
-    const counted = this.counted.get(key) ?? {
-      key,
-      count: 0,
-      first: now,
-      isContinued: false,
-      isUnderWay: false,
-      newer: undefined,
-    };
+  private count(identity: string, namespace: string, object: string, now: number): Counted {
+    let counted = this.counted.get(identity);
+    if (!counted) {
+      const name = `${object}.${this.suffix(identity, now)}`;
+      const key = `events.${toToken(namespace)}.${toToken(name)}`;
+      counted = {
+        name,
+        key,
+        count: 0,
+        first: timestamp(now),
+        isSent: false,
+        isUnderWay: false,
+        newer: undefined,
+      };
+    }
     counted.count += 1;
-    remember(this.counted, key, counted);
+    remember(this.counted, identity, counted);
     return counted;
+  }
+
+  /** Lists are sorted by name and timestamps have whole seconds, so the name carries the order, as in Kubernetes. */
+  private suffix(identity: string, now: number): string {
+    const { component, instance } = this.options;
+    // Within one millisecond, a node acts after the host that told it to.
+    this.stamp = Math.max(this.stamp + 1, Math.floor(now) * 1_000 + (component === 'kubelet' ? 500 : 0));
+    return (
+      this.stamp.toString(16).padStart(13, '0') + hashOf(`${component}/${instance}/${identity}`).toString(16)
+    );
   }
 
   /** Writes until nothing newer has come meanwhile. */
@@ -92,9 +109,10 @@ export class Notes {
     try {
       for (let next: typeof counted.newer = told; next; next = counted.newer) {
         counted.newer = undefined;
-        if (counted.isContinued || !(await this.isFirst(counted, next))) {
-          await bucket.put(counted.key, recordOf(next, counted));
-        }
+        const { key, isSent } = counted;
+        counted.isSent = true;
+        const record = recordOf(next, counted);
+        await (isSent ? bucket.put(key, record) : bucket.update(key, record, 0));
       }
     } catch (error) {
       trace.log('debug', 'failed to write an Event', { reason: told.reason, error: String(error) });
@@ -103,30 +121,6 @@ export class Notes {
       counted.newer = undefined;
       this.underWay -= 1;
     }
-  }
-
-  /** Writes it when there is none yet: the usual case, which costs no reading. Else goes on from what there is. */
-  private async isFirst(counted: Counted, told: Record<string, unknown>): Promise<boolean> {
-    try {
-      await this.options.bucket.update(counted.key, recordOf(told, counted), 0);
-      counted.isContinued = true;
-      return true;
-    } catch (error) {
-      if (!hasCode(error, 'STALE_REVISION')) throw error;
-      await this.goOn(counted);
-      return false;
-    }
-  }
-
-  /** Adds what was counted before this process began, or before it forgot. */
-  private async goOn(counted: Counted): Promise<void> {
-    const entry = await this.options.bucket.get(counted.key);
-    counted.isContinued = true;
-    if (entry?.operation !== 'put') return;
-    const { object } = decode(entry.value) as { object?: { count?: unknown; firstTimestamp?: unknown } };
-    const { count, firstTimestamp } = object ?? {};
-    if (typeof count === 'number' && count > 0) counted.count += count;
-    if (typeof firstTimestamp === 'string') counted.first = firstTimestamp;
   }
 }
 

@@ -1,29 +1,19 @@
 // The bucket of Kubernetes Events as an agent reaches it: through the door, since a node may not write to the store
-// itself. Hosts let it read Events and write its own.
-import { decode, encode } from '../../../messaging/envelope.ts';
+// itself. Hosts let it write its own Events.
+import { decode } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Wire } from './wire.ts';
 
-export function eventsAtDoor(wire: Pick<Wire, 'ask'>): Pick<Bucket, 'get' | 'put' | 'update'> {
+export function eventsAtDoor(wire: Pick<Wire, 'ask'>): Pick<Bucket, 'put' | 'update'> {
   const write = async (verb: 'create' | 'apply', key: string, value: Uint8Array) => {
     const { object } = decode(value) as { object: KubeObject };
     const stored = (await wire.ask(verb, idOfKey(key), object)) as KubeObject;
     return Number(stored.metadata.resourceVersion);
   };
   return {
-    async get(key) {
-      try {
-        const object = (await wire.ask('get', idOfKey(key))) as KubeObject;
-        const revision = Number(object.metadata.resourceVersion);
-        return { key, value: encode({ object }), revision, operation: 'put', createdAt: 0 };
-      } catch (error) {
-        if (hasCode(error, 'NOT_FOUND')) return undefined;
-        throw error;
-      }
-    },
     put: (key, value) => write('apply', key, value),
     /** Only where there is none: hosts compare for nobody else. */
     async update(key, value, expected) {

@@ -61,23 +61,15 @@ test('what happens again is counted, from the first time to the last, and says w
   ]);
 });
 
-test('the count goes on where the process before left it, and is kept apart by who tells', async () => {
+test('names sort in the order of the Events, within a millisecond and across processes', async () => {
   const { clock, newNotes, stored } = await scene();
-  const message = 'Back-off pulling image "nginx"';
-  for (const notes of [newNotes(), newNotes(), newNotes('n2'), newNotes()]) {
-    notes.note(pod, { ...failed, message });
-    notes.note(pod, { ...failed, message });
-    await clock.advance(60_000);
+  const reasons = ['Pulling', 'Pulled', 'Created', 'Started'];
+  for (const notes of [newNotes(), newNotes('n2'), newNotes()]) {
+    for (const reason of reasons) notes.note(pod, { ...failed, reason, message: reason });
+    await clock.advance(10);
   }
-  const told = (await stored()).map(({ source, count, firstTimestamp }) => [
-    source?.host,
-    count,
-    firstTimestamp,
-  ]);
-  expect(told.sort()).toEqual([
-    ['n1', 6, '2026-01-01T00:00:00Z'],
-    ['n2', 2, '2026-01-01T00:02:00Z'],
-  ]);
+  const sorted = (await stored()).sort((a, b) => (a.metadata.name < b.metadata.name ? -1 : 1));
+  expect(sorted.map(({ reason }) => reason)).toEqual([...reasons, ...reasons, ...reasons]);
 });
 
 test('those that differ in their words only become one from the tenth on, until ten minutes of quiet', async () => {

@@ -1,0 +1,97 @@
+// Decides whether an admission webhook applies to a request: by its rules, selectors and match conditions.
+import { COST_BUDGET, celValue, type Program } from '../../schemas/custom/cel.ts';
+import { withinTimeLimit } from '../../schemas/custom/libraries.ts';
+import {
+  compileCondition,
+  type Webhook,
+  type WebhookRule,
+} from '../../schemas/extension/webhook-configuration.ts';
+import { causesText, Findings } from '../../schemas/findings.ts';
+import { groupOf, type Kind, resourceOf, versionOf } from '../../schemas/kind.ts';
+import { orThrow } from '../../schemas/or-throw.ts';
+import type { LabelSelector } from '../../schemas/references.ts';
+import { matches, selectorOf } from '../../schemas/selector.ts';
+import { findObject } from '../kernel/admission/objects.ts';
+import type { AdmissionHost, AdmissionRequest } from '../kernel/admission/plugin.ts';
+
+const programs = new WeakMap<object, Program>();
+
+/** The version in which the webhook receives the request; undefined when no rule matches. */
+export function matchedVersion(
+  { rules = [], matchPolicy }: Webhook,
+  request: AdmissionRequest,
+): Kind | undefined {
+  const others = matchPolicy === 'Exact' ? [] : (request.storedKind.versions ?? []);
+  return [request.kind, ...others].find((kind) => rules.some((rule) => matchesRule(rule, kind, request)));
+}
+
+function matchesRule(
+  rule: WebhookRule,
+  kind: Kind,
+  { operation, subresource = '' }: AdmissionRequest,
+): boolean {
+  const has = (values: readonly string[], value: string) => values.includes('*') || values.includes(value);
+  return (
+    has(rule.operations, operation) &&
+    has(rule.apiGroups, groupOf(kind)) &&
+    has(rule.apiVersions, versionOf(kind)) &&
+    has([rule.scope ?? '*'], kind.namespaced ? 'Namespaced' : 'Cluster') &&
+    rule.resources.some((pattern) => {
+      const [resource = '', part = ''] = pattern.split('/');
+      return has([resource], resourceOf(kind)) && has([part], subresource);
+    })
+  );
+}
+
+export async function matchesSelectors(
+  { namespaceSelector = {}, objectSelector = {} }: Webhook,
+  { id, object, oldObject }: AdmissionRequest,
+  host: AdmissionHost,
+): Promise<boolean> {
+  const selects = (selector: LabelSelector, labels?: Record<string, string>) =>
+    matches(orThrow(selectorOf(selector)), labels);
+  if (![object, oldObject].some((one) => one && selects(objectSelector, one.metadata?.labels))) return false;
+  const name = id.plural === 'namespaces' ? id.name : id.namespace;
+  if (name === '') return true;
+  const namespace =
+    id.plural === 'namespaces'
+      ? object
+      : await findObject(host, { plural: 'namespaces', namespace: '', name });
+  return selects(namespaceSelector, { ...namespace?.metadata.labels, 'kubernetes.io/metadata.name': name });
+}
+
+/** Throws when a condition fails to evaluate and no other is false. */
+export function matchesConditions(
+  { matchConditions = [] }: Webhook,
+  { object, oldObject, ...request }: Record<string, unknown>,
+): boolean {
+  if (matchConditions.length === 0) return true;
+  const findings = new Findings();
+  let isMatch = true;
+  withinTimeLimit('matchConditions', findings, () => {
+    const variables = {
+      object: celValue(object),
+      oldObject: celValue(oldObject),
+      request: celValue(request),
+    };
+    const budget = { left: COST_BUDGET };
+    isMatch = matchConditions.every((condition) => {
+      try {
+        if (!programs.has(condition)) programs.set(condition, compileCondition(condition.expression));
+        const result = programs.get(condition)!.run(variables, budget);
+        if (budget.left < 0) throw new Error('the cost budget is exceeded');
+        if (typeof result !== 'boolean') throw new Error('must evaluate to bool');
+        return result;
+      } catch (error) {
+        findings.invalid(
+          `matchConditions[${condition.name}]`,
+          condition.expression,
+          (error as Error).message,
+        );
+        return true;
+      }
+    });
+  });
+  if (isMatch && !findings.clean) throw new Error(causesText(findings.causes));
+  return isMatch;
+}

@@ -1,0 +1,36 @@
+// A sender repeats its request every few seconds and stops listening for earlier replies. A commit is found again in
+// the record, but a slow denial or dry run would start over each time. Its result is kept for the next repetition.
+
+import { keyOf } from '../../../messaging/identity.ts';
+import type { TroupeError } from '../../../schemas/errors.ts';
+import type { Decision } from '../activation/decide.ts';
+import { admit } from './pipeline.ts';
+
+const SLOW_MS = 1_000;
+const KEEP_MS = 3_000;
+/** Each holds at most one object. */
+const MAX_KEPT = 64;
+
+const byHost = new WeakMap<object, Map<string, Promise<Decision>>>();
+
+/** {@link admit}, unless the same request has just had a slow result. */
+export const admitOnce: typeof admit = (actor, mail, loaded, host, step) => {
+  const idOf = () => JSON.stringify([keyOf(actor.id), mail.id, mail.event.type, mail.user?.username]);
+  const known = byHost.get(host)?.get(idOf());
+  if (known) return known;
+  const { clock } = host.world;
+  const startedAt = clock.monotonic();
+  const result = admit(actor, mail, loaded, host, step);
+  const keep = () => {
+    if (clock.monotonic() - startedAt < SLOW_MS) return;
+    const kept = byHost.get(host) ?? new Map();
+    if (kept.size >= MAX_KEPT) return;
+    byHost.set(host, kept.set(idOf(), result));
+    clock.after(KEEP_MS, () => kept.delete(idOf()) && kept.size === 0 && byHost.delete(host));
+  };
+  result.then(
+    ({ record }) => record || keep(),
+    (error: TroupeError) => error.retry === false && keep(),
+  );
+  return result;
+};

@@ -1,0 +1,79 @@
+// Writes of Events by API clients. Events have no actors: the host that receives the request admits it, and commits to
+// the Events bucket by compare-and-set.
+import { HEADER } from '../../../messaging/envelope.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { Bucket } from '../../../messaging/ports.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { eventKind } from '../../../schemas/event.ts';
+import type { ActivationHost } from '../activation/activation-host.ts';
+import { type Decision, headersOf } from '../activation/decide.ts';
+import type { Mail } from '../activation/mailbox.ts';
+import { admit } from '../admission/pipeline.ts';
+import type { VerbOutcome } from '../api/verbs.ts';
+import { passiveActor } from '../registry/passive.ts';
+import type { Done } from '../sharding/asking.ts';
+import { keptRecord } from '../store/kept.ts';
+import { decodeRecord, encodeRecord, present } from '../store/record.ts';
+import { revisionOffset } from './event-reader.ts';
+
+/** The bucket is in the memory of the NATS server. */
+const MAX_EVENT_BYTES = 64 * 1024;
+const MAX_BUCKET_BYTES = 256 * 1024 * 1024;
+
+export const eventDefinition = passiveActor(eventKind);
+
+export async function writeEvent(
+  host: ActivationHost,
+  bucket: Bucket,
+  id: ActorId,
+  mail: Mail,
+): Promise<Done> {
+  const key = keyOf(id);
+  const offset = await revisionOffset(bucket);
+  for (let attempt = 1; ; attempt += 1) {
+    const entry = await bucket.get(key);
+    const revision = entry?.operation === 'put' ? entry.revision : 0;
+    const loaded =
+      revision > 0 ? { record: decodeRecord(entry!.value, key), revision: revision + offset } : undefined;
+    if (loaded?.record.actor.applied === mail.id) {
+      const result = mail.event.type === 'object.create' ? 'created' : 'configured';
+      return { value: present(loaded.record.object, loaded.revision), headers: { [HEADER.result]: result } };
+    }
+    const actor = { id, definition: eventDefinition };
+    const {
+      record,
+      remove,
+      object,
+      headers = {},
+    } = await admit(actor, mail, loaded, host, (outcome) => decisionOf(outcome, mail));
+    if (!record) return { value: loaded ? present(object!, loaded.revision) : object, headers };
+    if (!remove && (await bucket.usage()).sizeBytes > MAX_BUCKET_BYTES) {
+      const details = { causes: [], retryAfterSeconds: 60 };
+      throw new TroupeError('TOO_MANY_REQUESTS', `the stored Events exceed ${MAX_BUCKET_BYTES} bytes`, {
+        details,
+      });
+    }
+    try {
+      const stored = await (remove
+        ? bucket.delete(key, revision)
+        : bucket.update(key, encodeRecord(record), revision));
+      return { value: present(record.object, stored + offset), headers };
+    } catch (error) {
+      if (!hasCode(error, 'STALE_REVISION', 'UNSURE') || attempt >= host.limits.commitAttempts) throw error;
+    }
+  }
+}
+
+function decisionOf(outcome: VerbOutcome, mail: Mail): Decision {
+  const { object, event } = outcome;
+  const { name, deletionTimestamp, finalizers } = object.metadata;
+  const remove = deletionTimestamp !== undefined && !finalizers?.length;
+  if (!remove && Buffer.byteLength(JSON.stringify(object)) > MAX_EVENT_BYTES) {
+    throw new TroupeError(
+      'TOO_LARGE',
+      `events "${name}": an Event may have at most ${MAX_EVENT_BYTES} bytes`,
+    );
+  }
+  const record = event && { object, actor: { ...keptRecord(object).actor, applied: mail.id } };
+  return { record, remove, effects: [], object, value: undefined, headers: headersOf(outcome) };
+}

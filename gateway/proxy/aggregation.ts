@@ -1,0 +1,129 @@
+// API aggregation: proxies the group versions of APIServices to their extension API servers, with the user in the
+// X-Remote headers, and adds their resources to discovery.
+import { fetchText, type HttpTarget } from '../../messaging/system/http.ts';
+import { ADMINISTRATORS, type UserInfo } from '../../schemas/access/user.ts';
+import { byPriority } from '../../schemas/custom/custom-kind.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import type { APIService } from '../../schemas/extension/api-service.ts';
+import type { Resource, Resources } from '../discovery/resources.ts';
+import type { Upstream } from './forward.ts';
+import { type ProxyWorld, serviceBackend } from './subresource.ts';
+
+type Certified = NonNullable<HttpTarget['tls']>['client'];
+
+const DISCOVERY_MS = 3_000;
+const AGGREGATOR: UserInfo = { username: 'system:kube-aggregator', groups: [ADMINISTRATORS] };
+
+export class Aggregation {
+  /** Proves to extension API servers that the X-Remote headers come from a gateway. */
+  certificate: Certified;
+  private readonly world: ProxyWorld;
+
+  constructor(world: ProxyWorld, certificate: Certified) {
+    this.world = world;
+    this.certificate = certificate;
+  }
+
+  /** Undefined when no APIService delegates the path. Errors: `UNAVAILABLE`. */
+  async upstream(path: string, user: UserInfo, signal: AbortSignal): Promise<Upstream | undefined> {
+    const [, group, version] =
+      /^(?:\/openapi\/v3)?\/apis\/([a-z0-9.-]+)\/([a-z0-9-]+)(?:\/|$)/.exec(path) ?? [];
+    const service =
+      group && (await this.delegated()).find(({ metadata }) => metadata.name === `${version}.${group}`);
+    if (!service) return undefined;
+    const { status, message = 'it has not been checked yet' } = conditionOf(service) ?? {};
+    if (status !== 'True')
+      throw new TroupeError(
+        'UNAVAILABLE',
+        `the APIService ${service.metadata.name} is unavailable: ${message}`,
+      );
+    return this.connect(service, path, user, signal);
+  }
+
+  /** `local` and the resources of the servers that respond. One that does not must not break discovery for clients. */
+  async withResources(local: Resources): Promise<Resources> {
+    const available = (await this.delegated()).filter((service) => conditionOf(service)?.status === 'True');
+    const groupPriority = ({ spec }: APIService) =>
+      Math.max(
+        ...available.map((one) => (one.spec!.group === spec!.group ? one.spec!.groupPriorityMinimum : 0)),
+      );
+    available.sort(
+      (a, b) =>
+        groupPriority(b) - groupPriority(a) ||
+        b.spec!.versionPriority - a.spec!.versionPriority ||
+        byPriority(a.spec!.version, b.spec!.version),
+    );
+    const results = await Promise.allSettled(available.map((service) => this.discover(service)));
+    const found = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+    return new Map([...local, ...found.filter(([groupVersion]) => !local.has(groupVersion))]);
+  }
+
+  private async delegated(): Promise<APIService[]> {
+    try {
+      const items = (await this.world.client.list('apiservices')).items as APIService[];
+      return items.filter((service) => service.spec!.service && conditionOf(service)?.reason !== 'Local');
+    } catch (error) {
+      // The hosts are of a release without the kind.
+      if (hasCode(error, 'UNSUPPORTED')) return [];
+      throw error;
+    }
+  }
+
+  private async discover(service: APIService): Promise<[string, Resource[]]> {
+    const groupVersion = `${service.spec!.group}/${service.spec!.version}`;
+    const signal = AbortSignal.timeout(DISCOVERY_MS);
+    const { target, path, headers } = await this.connect(
+      service,
+      `/apis/${groupVersion}`,
+      AGGREGATOR,
+      signal,
+    );
+    const { text } = await fetchText(target, {
+      method: 'GET',
+      path,
+      headers: { ...headers, accept: 'application/json' },
+      signal,
+    });
+    const resources: Resource[] = JSON.parse(text).resources;
+    return [groupVersion, resources.filter(({ name }) => typeof name === 'string')];
+  }
+
+  private async connect(
+    { spec }: APIService,
+    path: string,
+    user: UserInfo,
+    signal: AbortSignal,
+  ): Promise<Upstream> {
+    const { service, caBundle, insecureSkipTLSVerify: isUnverified } = spec!;
+    const { namespace } = service!;
+    const { pod, host, port } = await serviceBackend(
+      this.world,
+      `${namespace}/${service!.name}`,
+      service!.port!,
+    );
+    const to = pod
+      ? await this.world.client.portForward(`${namespace}/${pod}`, port, { signal })
+      : { host, port };
+    const name = `${service!.name}.${namespace}.svc`;
+    const tls = { name, caBundle, isUnverified, client: this.certificate };
+    return { target: { to, tls }, path, headers: { host: name, ...headersOf(user) } };
+  }
+}
+
+function conditionOf({ status }: APIService) {
+  return status?.conditions?.find(({ type }) => type === 'Available');
+}
+
+function headersOf({ username, groups, extra = {} }: UserInfo): Upstream['headers'] {
+  // Node writes headers as Latin-1, and Go reads them as UTF-8.
+  const bytes = (text: string) => Buffer.from(text).toString('latin1');
+  const extras = Object.entries(extra).map(([key, values]) => [
+    `x-remote-extra-${encodeURIComponent(key)}`,
+    values.map(bytes),
+  ]);
+  return {
+    'x-remote-user': bytes(username),
+    'x-remote-group': groups.map(bytes),
+    ...Object.fromEntries(extras),
+  };
+}

@@ -1,0 +1,95 @@
+// Forwards one HTTP request, or one protocol upgrade, to a server in the cluster. Bodies are streamed both ways.
+import { pipeline } from 'node:stream/promises';
+import { type HttpRequest, type HttpTarget, openRequest } from '../../messaging/system/http.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { Duplex, IncomingMessage, ServerResponse } from '../server.ts';
+
+type Headers = HttpRequest['headers'];
+
+export interface Upstream {
+  readonly target: HttpTarget;
+  /** Without the query. */
+  readonly path: string;
+  readonly headers: Headers;
+  /** The gateway's path for the server's root, which is added to its redirects. */
+  readonly prefix?: string;
+}
+
+const HOP_BY_HOP = /^(connection|keep-alive|proxy-.*|te|trailer|upgrade|expect)$/;
+/** The client's credentials, and any identity that it claims. */
+const IDENTITY = /^(authorization|impersonate-.*|x-remote-.*)$/;
+
+export async function forward(
+  upstream: Upstream,
+  response: ServerResponse,
+  signal: AbortSignal,
+): Promise<void> {
+  const sent = open(upstream, response.req, signal);
+  try {
+    response.req.pipe(sent);
+    const { reply } = await replyTo(sent);
+    const { 'transfer-encoding': _, ...headers } = without(reply.headers, HOP_BY_HOP);
+    const { location = '' } = reply.headers;
+    if (upstream.prefix && /^\/(?!\/)/.test(location)) headers.location = upstream.prefix + location;
+    response.writeHead(reply.statusCode!, headers).flushHeaders();
+    // A failure on either side closes both.
+    await pipeline(reply, response).catch(() => {});
+  } finally {
+    sent.destroy();
+  }
+}
+
+/** The sockets are joined only after a 101. Otherwise the client could send further requests with the proxy's trust. */
+export async function forwardUpgrade(
+  upstream: Upstream,
+  request: IncomingMessage,
+  socket: Duplex,
+  signal: AbortSignal,
+): Promise<void> {
+  const headers = { ...upstream.headers, connection: 'Upgrade', upgrade: request.headers.upgrade };
+  const sent = open({ ...upstream, headers }, request, signal).end();
+  socket.once('close', () => sent.destroy());
+  const { reply, upgraded } = await replyTo(sent);
+  const shown = upgraded
+    ? reply.headers
+    : { 'content-type': reply.headers['content-type'], connection: 'close' };
+  const lines = Object.entries(shown).flatMap(([name, value = []]) =>
+    [value].flat().map((one) => `${name}: ${one}\r\n`),
+  );
+  socket.write(`HTTP/1.1 ${reply.statusCode} ${reply.statusMessage}\r\n${lines.join('')}\r\n`);
+  if (upgraded) socket.pipe(upgraded);
+  await pipeline(upgraded ?? reply, socket, { signal }).catch(() => {});
+  upgraded?.destroy();
+  socket.destroy();
+}
+
+function open({ target, path, headers }: Upstream, request: IncomingMessage, signal: AbortSignal) {
+  const query = /\?.*/.exec(request.url!)?.[0] ?? '';
+  const own = without(without(request.headers, HOP_BY_HOP), IDENTITY);
+  return openRequest(target, {
+    method: request.method!,
+    path: path + query,
+    headers: { ...own, ...headers },
+    signal,
+  });
+}
+
+function replyTo(
+  sent: ReturnType<typeof openRequest>,
+): Promise<{ reply: IncomingMessage; upgraded?: Duplex }> {
+  return new Promise((resolve, reject) => {
+    const fail = (why: string) =>
+      reject(new TroupeError('UNAVAILABLE', `error trying to reach service: ${why}`));
+    sent.on('response', (reply) => resolve({ reply }));
+    sent.on('error', ({ message }) => fail(message)).on('close', () => fail('the connection closed'));
+    if (!sent.hasHeader('upgrade')) return;
+    sent.on('upgrade', (reply, upgraded, head) => {
+      upgraded.unshift(head);
+      resolve({ reply, upgraded });
+    });
+  });
+}
+
+function without(headers: Headers, names: RegExp): Headers {
+  return Object.fromEntries(Object.entries(headers).filter(([name]) => !names.test(name)));
+}

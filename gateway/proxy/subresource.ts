@@ -1,0 +1,67 @@
+// The `proxy` subresource of pods and Services: `…/services/[https:]name[:port]/proxy/<path>`.
+import type { Client } from '../../messaging/client/index.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { type Backend, backendsOf, noEndpoints } from '../../schemas/service/backends.ts';
+import type { Endpoints } from '../../schemas/service/endpoints.ts';
+import type { Service } from '../../schemas/service/kind.ts';
+import type { WatchWorld } from '../objects/watch.ts';
+import type { Upstream } from './forward.ts';
+
+export type ProxyWorld = Pick<WatchWorld, 'client' | 'random'>;
+
+export const PROXY_PATH = /^(\/api\/v1\/namespaces\/([a-z0-9-]+)\/(pods|services)\/([^/]+)\/proxy)(\/.*)?$/;
+const TARGET = /^(?:(https?):(?=.*:))?([a-z0-9.-]+)(?::([a-z0-9-]*))?$/;
+
+/** `path` matches {@link PROXY_PATH}. */
+export async function proxyUpstream(world: ProxyWorld, path: string, signal: AbortSignal): Promise<Upstream> {
+  const [, prefix, namespace, plural, word, rest = '/'] = PROXY_PATH.exec(path)!;
+  const [, scheme, name, port = ''] = TARGET.exec(word!.replace(/%3a/gi, ':')) ?? [];
+  if (!name)
+    throw new TroupeError(
+      'BAD_REQUEST',
+      `invalid proxy target "${word}": use name, name:port or https:name:port`,
+    );
+  const wanted = /^\d+$/.test(port) ? Number(port) : port;
+  const key = `${namespace}/${name}`;
+  const backend = await (plural === 'pods'
+    ? podBackend(world.client, key, wanted)
+    : serviceBackend(world, key, wanted));
+  // Only pods: a user who can write Endpoints must not reach other addresses through the gateway.
+  if (!backend.pod) throw noEndpoints(name);
+  const to = await world.client.portForward(`${namespace}/${backend.pod}`, backend.port, { signal });
+  // As in Kubernetes, there is no authority to verify a pod's certificate with.
+  const tls = scheme === 'https' ? { name, isUnverified: true } : undefined;
+  return { target: { to, tls }, path: rest, prefix, headers: { 'x-forwarded-uri': path } };
+}
+
+export async function serviceBackend(
+  { client, random }: ProxyWorld,
+  key: string,
+  port: number | string,
+): Promise<Backend> {
+  const [service, endpoints] = await Promise.all([
+    client.get('services', key),
+    client
+      .get('endpoints', key)
+      .catch((error) => (hasCode(error, 'NOT_FOUND') ? undefined : Promise.reject(error))),
+  ]);
+  const backends = backendsOf(service as Service, endpoints as Endpoints | undefined, port);
+  return backends[Math.floor(random.next() * backends.length)]!;
+}
+
+/** Without a port: the pod's first one, or 80. */
+async function podBackend(
+  client: Client,
+  key: string,
+  wanted: number | string,
+): Promise<Omit<Backend, 'host'>> {
+  const { metadata, spec } = (await client.get('pods', key)) as Pod;
+  if (typeof wanted === 'number') return { pod: metadata.name, port: wanted };
+  const found = spec!.containers
+    .flatMap(({ ports = [] }) => ports)
+    .find(({ name }) => !wanted || name === wanted);
+  if (wanted && !found)
+    throw new TroupeError('BAD_REQUEST', `pod "${metadata.name}" has no port named "${wanted}"`);
+  return { pod: metadata.name, port: found?.containerPort ?? 80 };
+}

@@ -1,0 +1,141 @@
+// The kinds that controllers write: Lease, Event, Ingress, ReplicationController and PodTemplate.
+import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
+
+let api: ClusterGateway;
+beforeAll(async () => {
+  api = await startSpecGateway({ nodes: 1 });
+});
+afterAll(() => api.close());
+
+const CORE = '/api/v1/namespaces/default';
+const of = (group: string, plural: string) => `/apis/${group}.k8s.io/v1/namespaces/default/${plural}`;
+const get = async (path: string) => (await api.ask('GET', path)).value;
+const post = async (path: string, name: string, fields: object) =>
+  (await api.ask('POST', path, { body: { metadata: { name }, ...fields } })).value;
+const patch = async (path: string, body: object) =>
+  (await api.ask('PATCH', path, { body, type: 'application/strategic-merge-patch+json' })).value;
+const template = {
+  metadata: { labels: { app: 'web' } },
+  spec: { containers: [{ name: 'web', image: 'web' }] },
+};
+const MICRO_TIME = '2026-01-01T00:00:00.123456Z';
+
+test('of several candidates for a Lease, one wins', async () => {
+  const path = of('coordination', 'leases');
+  const lease = await post(path, 'lock', { spec: { renewTime: MICRO_TIME } });
+  expect(lease.spec.renewTime).toBe(MICRO_TIME);
+  const replies = await Promise.all(
+    ['a', 'b', 'c'].map((holderIdentity) =>
+      api.ask('PUT', `${path}/lock`, { body: { ...lease, spec: { holderIdentity } } }),
+    ),
+  );
+  expect(replies.map(({ status }) => status).sort()).toEqual([200, 409, 409]);
+});
+
+test('an Event is written and read in either group', async () => {
+  const [core, grouped] = [`${CORE}/events`, of('events', 'events')];
+  const regarding = { kind: 'Widget', name: 'w', namespace: 'default' };
+  const fields = {
+    regarding,
+    note: 'hello',
+    eventTime: MICRO_TIME,
+    type: 'Normal',
+    reason: 'Said',
+    action: 'Say',
+    reportingController: 'example.dev/c',
+    reportingInstance: 'c1',
+  };
+  expect(await post(`${grouped}?dryRun=All`, 'w.1', fields)).toMatchObject(fields);
+  const created = await post(grouped, 'w.1', fields);
+  expect(await get(`${grouped}/w.1`)).toEqual(created);
+  expect((await post(grouped, 'w.1', fields)).reason).toBe('AlreadyExists');
+  expect(await patch(`${grouped}/w.1`, { series: { count: 2 } })).toMatchObject({
+    note: 'hello',
+    series: { count: 2 },
+  });
+  expect(await patch(`${core}/w.1`, { count: 3 })).toMatchObject({
+    apiVersion: 'v1',
+    message: 'hello',
+    involvedObject: regarding,
+  });
+  expect((await get(`${grouped}?fieldSelector=regarding.name=w`)).items).toMatchObject([
+    { deprecatedCount: 3 },
+  ]);
+  expect((await api.ask('PUT', `${grouped}/w.1`, { body: created })).status).toBe(409);
+  expect((await api.ask('DELETE', `${core}/w.1`)).status).toBe(200);
+  expect((await get(`${grouped}/w.1`)).code).toBe(404);
+
+  expect((await post(grouped, 'w.2', { regarding })).message).toContain('eventTime: Required value');
+  expect((await post(core, 'w.2', { involvedObject: { namespace: 'other' } })).code).toBe(422);
+  expect((await post(core, 'w.2', { involvedObject: regarding, message: 'x'.repeat(70_000) })).code).toBe(
+    413,
+  );
+});
+
+test("a pod's Events are listed in order, and clients can delete them", async () => {
+  await post(`${CORE}/pods`, 'first', { spec: template.spec });
+  for await (const { object } of api.cluster.watch('events')) if (object.reason === 'Started') break;
+  const path = `${CORE}/events?fieldSelector=involvedObject.name=first`;
+  expect((await get(path)).items.map(({ reason }: any) => reason)).toEqual([
+    'Scheduled',
+    'Pulling',
+    'Pulled',
+    'Created',
+    'Started',
+  ]);
+  await api.ask('DELETE', path);
+  expect((await get(path)).items).toEqual([]);
+});
+
+test('an Ingress gets the default class, and a controller writes its status', async () => {
+  const path = of('networking', 'ingresses');
+  const annotations = { 'ingressclass.kubernetes.io/is-default-class': 'true' };
+  await post('/apis/networking.k8s.io/v1/ingressclasses', '', {
+    metadata: { name: 'edge', annotations },
+    spec: { controller: 'example.dev/edge' },
+  });
+  const backend = { service: { name: 'web', port: { number: 80 } } };
+  const ingress = await post(path, 'web', { spec: { defaultBackend: backend } });
+  expect(ingress).toMatchObject({ spec: { ingressClassName: 'edge' }, status: { loadBalancer: {} } });
+  const status = { loadBalancer: { ingress: [{ ip: '192.0.2.1' }] } };
+  await api.ask('PUT', `${path}/web/status`, { body: { ...ingress, status } });
+  expect((await patch(`${path}/web`, { spec: { tls: [{ hosts: ['*.example.dev'] }] } })).status).toEqual(
+    status,
+  );
+  const rules = [{ host: '192.0.2.1', http: { paths: [{ path: 'x', pathType: 'Prefix', backend: {} }] } }];
+  expect(
+    (await post(path, 'bad', { spec: { rules } })).details.causes.map(({ field }: any) => field),
+  ).toEqual([
+    'spec.rules[0].host',
+    'spec.rules[0].http.paths[0].path',
+    'spec.rules[0].http.paths[0].backend',
+  ]);
+});
+
+test('a ReplicationController adopts only the pods that it selects, and scales', async () => {
+  await post(`${CORE}/pods`, 'other', { spec: template.spec });
+  await post(`${CORE}/pods`, '', { ...template, metadata: { ...template.metadata, name: 'orphan' } });
+  const path = `${CORE}/replicationcontrollers`;
+  expect((await post(path, 'web', { spec: { template } })).spec).toMatchObject({
+    replicas: 1,
+    selector: { app: 'web' },
+  });
+  expect((await patch(`${path}/web/scale`, { spec: { replicas: 3 } })).status.selector).toBe('app=web');
+  await api.cluster
+    .resource('replicationcontrollers')
+    .ref('default/web')
+    .until(({ status }) => status?.readyReplicas === 3);
+  expect((await get(`${CORE}/pods/orphan`)).metadata.ownerReferences).toMatchObject([
+    { apiVersion: 'v1', kind: 'ReplicationController' },
+  ]);
+  expect((await get(`${CORE}/pods/other`)).metadata.ownerReferences).toBeUndefined();
+});
+
+test('a PodTemplate is defaulted and validated', async () => {
+  expect((await post(`${CORE}/podtemplates`, 'web', { template })).template.spec.restartPolicy).toBe(
+    'Always',
+  );
+  expect((await post(`${CORE}/podtemplates`, 'bad', { template: {} })).message).toContain(
+    'template.spec.containers: Required',
+  );
+});
