@@ -67,8 +67,10 @@ test('a manifest is applied, again, and with a change; what does not fit is refu
     'pod/configured created',
   ]);
   // As with Kubernetes: what a Secret's `stringData` says is never there to be compared.
-  const others = ['secret/door configured', 'pod/configured unchanged'];
+  // kubectl also sends the order of a pod's volumes, since the stored pod has the token volume too.
+  const others = ['secret/door configured', 'pod/configured configured'];
   expect(await applied()).toEqual(['configmap/greeting unchanged', ...others]);
+  expect(await output('get pod configured -o jsonpath={.metadata.generation}')).toBe('1');
   const changed = manifest.replace('WORD: hello', 'WORD: bye');
   expect(await applied(changed)).toEqual(['configmap/greeting configured', ...others]);
   expect(await output('get configmap greeting -o jsonpath={.data.WORD}')).toBe('bye');

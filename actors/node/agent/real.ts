@@ -133,7 +133,6 @@ async function startUntil(ending: AbortController, options: RealNodeOptions): Pr
     note,
     limits,
     disk: realDisk,
-    mountsTokens: true,
     imageThresholds: options.imageThresholds,
     resolver: { machine: machineDns },
     cgroupRoot,
@@ -186,7 +185,9 @@ async function openDisk({ directory, criSocket, world: { clock, trace } }: RealN
   const volumes = await openVolumes(paths.volumes, criSocket);
   const { persistent, registry } = paths;
   const storage = await openStorage({ directory: persistent, registry, volumes, clock, trace });
-  return { files, volumes, storage };
+  const mountsTokens = volumes.isSeen !== false;
+  if (!mountsTokens) trace.log('warn', "pods get no API token: the runtime cannot see this node's mounts");
+  return { files, volumes, storage, mountsTokens };
 }
 
 /** Undefined: an existing containerd has a network of its own. */

@@ -107,6 +107,21 @@ describe('admission', () => {
     expect((await cluster.replace(podOf('plain'))).spec).toEqual(plain.spec);
   });
 
+  test.each([false, true])(
+    'a second apply of a pod with volumes changes nothing (server-side: %s)',
+    async (serverSide) => {
+      const volumes = [
+        { name: 'z', emptyDir: {} },
+        { name: 'a', emptyDir: {} },
+      ];
+      const volumeMounts = volumes.map(({ name }) => ({ name, mountPath: `/${name}` }));
+      const options = { serverSide, fieldManager: 'spec' };
+      const apply = () => cluster.apply(podOf(`twice-${serverSide}`, { volumes }, { volumeMounts }), options);
+      await apply();
+      expect(await apply()).toMatchObject([{ result: 'unchanged' }]);
+    },
+  );
+
   test('a stored pod that names no account can be patched, and gains nothing', async () => {
     await start('model', { automountServiceAccountToken: false });
     const record = structuredClone(kernel().view.get('pods.default.model')!.record);

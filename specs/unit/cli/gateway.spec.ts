@@ -1,9 +1,11 @@
 // The Kubernetes API beside a host: opened when it can be, on the port that it had before, and closed with the host.
+
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parse } from 'yaml';
+import { type RunningHost, startHost } from '../../../actors/host.ts';
 import { openGateway } from '../../../daemon/gateway/open.ts';
 import { untilServed } from '../../../daemon/gateway/served.ts';
 import { type Place, placeOf } from '../../../daemon/place.ts';
@@ -15,7 +17,8 @@ const clock = systemClock();
 let place: Place;
 let said: string[];
 let world: World;
-beforeEach(() => {
+let host: RunningHost;
+beforeEach(async () => {
   place = placeOf(mkdtempSync(join(tmpdir(), 'troupe-gateway-')));
   writeFileSync(place.plan, JSON.stringify({ cluster: 'dev', bridge: 'none' }));
   said = [];
@@ -23,8 +26,10 @@ beforeEach(() => {
   const ports = { clock, random: systemRandom(), trace };
   const network = memoryNetwork(ports);
   world = { ...ports, bus: network.bus('h1'), store: network.store('h1') };
+  host = await startHost({ world, cluster: 'dev', name: 'h1' });
 });
 afterEach(async () => {
+  await host.stop();
   await world.bus.close();
   rmSync(place.directory, { recursive: true });
 });

@@ -40,6 +40,8 @@ export class VolumeProblem extends Error {
  * refused with BAD_REQUEST. Everything may be repeated.
  */
 export interface Volumes {
+  /** False when the runtime cannot see this node's mounts, which Secrets and tokens need. Default: true. */
+  readonly isSeen?: boolean;
   /** The path as the container runtime has to be told it. */
   absolute(path: string): string;
   /** The same for what others mount there. A {@link VolumeProblem} when the runtime would not see it. */

@@ -63,7 +63,7 @@ export async function removeVolumes(directory: string): Promise<void> {
 class RealVolumes implements Volumes {
   private readonly root: string;
   /** The runtime sees what is mounted here. */
-  private readonly isSeen: boolean;
+  readonly isSeen: boolean;
 
   constructor(root: string, isSeen: boolean) {
     this.root = root;
