@@ -76,7 +76,7 @@ function relatedLabels(trace: SimTrace, changes: readonly Change[], violation: V
   return related;
 }
 
-/** A user's invariant names no objects: take the actors that ran effects, or else the pods, and any that it mentions. */
+/** For a user's invariant: the objects that it mentions, and the actors that ran effects or else the pods. */
 function guessLabels(trace: SimTrace, changes: readonly Change[], { message }: Violation): string[] {
   const words = new Set(message.split(/[^\w.-]+/));
   const actors = trace.events.flatMap((event) => (event.type === 'effect' ? [event.label] : []));
