@@ -55,22 +55,30 @@ export class Api {
     return (JSON.parse(String(await this.send('GET', `${path}?limit=1`))) as Item).metadata.resourceVersion;
   }
 
-  /** Follows changes from now on, and resumes when the server ends the watch. */
-  async watch(path: string, onEvent: (type: string, item: Item) => void, query = ''): Promise<Disposable> {
-    let version = await this.version(path);
+  watch(path: string, onEvent: (type: string, item: Item) => void, query = ''): Promise<Disposable> {
+    const onLine = (line: string): void => {
+      const { type, object } = JSON.parse(line) as { type: string; object: Item };
+      onEvent(type, object);
+    };
+    return this.watchLines(path, onLine, query);
+  }
+
+  /** Follows changes from now on. It resumes when the server ends the watch, as Kubernetes does with a slow one. */
+  async watchLines(path: string, onLine: (line: string) => void, query = ''): Promise<Disposable> {
+    const first = await this.version(path);
+    let last = '';
     let response: IncomingMessage;
     const follow = async (): Promise<void> => {
+      const version = last ? (JSON.parse(last).object as Item).metadata.resourceVersion : first;
       response = await this.open('GET', `${path}?watch=true&resourceVersion=${version}${query}`);
       let rest = '';
       response.setEncoding('utf8').on('end', follow);
       response.on('data', (text: string) => {
         const lines = (rest + text).split('\n');
         rest = lines.pop()!;
-        for (const line of lines) {
-          const { type, object } = JSON.parse(line) as { type: string; object: Item };
-          if (type === 'ERROR') throw new Error(`the watch of ${path} failed: ${line}`);
-          version = object.metadata.resourceVersion;
-          onEvent(type, object);
+        for (last of lines) {
+          if (last.startsWith('{"type":"ERROR"')) throw new Error(`the watch of ${path} failed: ${last}`);
+          onLine(last);
         }
       });
     };

@@ -12,6 +12,19 @@ import { answerOf } from '../worlds.ts';
 import { Api } from './api.ts';
 import { retry, type Side } from './side.ts';
 
+const API_SERVER = {
+  'bind-address': '127.0.0.1',
+  'advertise-address': '127.0.0.1',
+  'endpoint-reconciler-type': 'none',
+  'tls-cert-file': 'cert',
+  'tls-private-key-file': 'key',
+  'client-ca-file': 'ca',
+  'authorization-mode': 'RBAC',
+  'service-account-key-file': 'cert',
+  'service-account-signing-key-file': 'key',
+  'service-account-issuer': 'https://kubernetes.default.svc',
+  'service-cluster-ip-range': '10.96.0.0/16',
+};
 const CONTROLLER = {
   kubeconfig: 'kubeconfig',
   'kube-api-qps': 5000,
@@ -57,21 +70,7 @@ export async function startKubernetes(): Promise<Side> {
       'advertise-client-urls': etcd,
       'listen-peer-urls': `http://127.0.0.1:${peerPort}`,
     }),
-    start('kube-apiserver', {
-      'etcd-servers': etcd,
-      'bind-address': '127.0.0.1',
-      'advertise-address': '127.0.0.1',
-      'endpoint-reconciler-type': 'none',
-      'secure-port': port,
-      'tls-cert-file': 'cert',
-      'tls-private-key-file': 'key',
-      'client-ca-file': 'ca',
-      'authorization-mode': 'RBAC',
-      'service-account-key-file': 'cert',
-      'service-account-signing-key-file': 'key',
-      'service-account-issuer': 'https://kubernetes.default.svc',
-      'service-cluster-ip-range': '10.96.0.0/16',
-    }),
+    start('kube-apiserver', { 'etcd-servers': etcd, 'secure-port': port, ...API_SERVER }),
   ];
   await retry(() => api.send('GET', '/api/v1/namespaces/kube-node-lease'));
   await retry(() => api.send('GET', '/readyz'));
@@ -84,7 +83,7 @@ export async function startKubernetes(): Promise<Side> {
   return {
     api,
     pids,
-    description: `Kubernetes ${versionOf('kube-apiserver')}, one etcd ${versionOf('etcd')} that syncs every write before it acknowledges it`,
+    description: `Kubernetes ${versionOf('kube-apiserver')}, one etcd ${versionOf('etcd')} that syncs every write`,
     async [Symbol.asyncDispose]() {
       api.close();
       stop();

@@ -107,25 +107,24 @@ export class Load {
     return count / secondsSince(start);
   }
 
-  /** Events per second that reach `watchers` connections while ConfigMaps are created. Lines are counted, not parsed. */
+  /** Events per second that reach `watchers` connections while ConfigMaps are created. */
   async watchEvents(watchers: number, writes: number): Promise<number> {
     const namespace = await this.namespace();
     const path = `${namespace}/configmaps`;
-    const url = `${path}?watch=true&resourceVersion=${await this.#api.version(path)}`;
-    const responses = await Promise.all(Array.from({ length: watchers }, () => this.#api.open('GET', url)));
+    await retry(() => this.#api.send('GET', `${path}/kube-root-ca.crt`));
     let events = 0;
-    for (const response of responses) {
-      response.on('data', (chunk: Buffer) => {
-        for (let at = chunk.indexOf(10); at >= 0; at = chunk.indexOf(10, at + 1)) events += 1;
-      });
-    }
+    const count = (): void => {
+      events += 1;
+    };
+    const watches = await Promise.all(
+      Array.from({ length: watchers }, () => this.#api.watchLines(path, count)),
+    );
     await sleep(200);
-    events = 0;
     const start = performance.now();
     await this.configMaps(namespace, writes);
     await waitFor('all watch events', () => events >= watchers * writes);
     const rate = events / secondsSince(start);
-    for (const response of responses) response.destroy();
+    for (const watch of watches) watch[Symbol.dispose]();
     return rate;
   }
 
