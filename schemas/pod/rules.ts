@@ -1,5 +1,5 @@
 // The rules for a Pod as a whole. Those for its parts are in the files beside this one.
-import { warnAboutPod } from './warnings.ts';
+
 import { isAddress, NOT_ADDRESS } from '../addresses.ts';
 import type { Findings } from '../findings.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
@@ -12,6 +12,7 @@ import type { PodSpec } from './pod-spec.ts';
 import { checkPodAmounts } from './resource-rules.ts';
 import { checkPodSecurity } from './security-rules.ts';
 import { checkVolumes } from './volume-rules.ts';
+import { warnAboutPod } from './warnings.ts';
 
 const MAX_DEADLINE_SECONDS = 2 ** 31 - 1;
 const MAX_NAMESERVERS = 3;

@@ -17,7 +17,12 @@ export const DISK = {
   volumeBindingMode: 'WaitForFirstConsumer',
 };
 
-export function object(apiVersion: string, kind: string, name: string, spec: Record<string, unknown>): KubeObject {
+export function object(
+  apiVersion: string,
+  kind: string,
+  name: string,
+  spec: Record<string, unknown>,
+): KubeObject {
   return { apiVersion, kind, metadata: { name }, spec };
 }
 
