@@ -70,8 +70,9 @@ export function parseDocuments(text: string, file: string, options: ParseOptions
     for (const tree of syntaxTrees(text, lines)) {
       const problem = syntaxError(tree);
       if (problem) {
-        const { line } = lines.linePos(problem.pos[0]);
-        throw fault(file, line, problem.message + hintFor(text.split(/\r\n?|\n/, line).at(-1)!));
+        // An error at the end of the file belongs to its last line with text.
+        const before = text.trimEnd().split(/\r\n?|\n/, lines.linePos(problem.pos[0]).line);
+        throw fault(file, before.length, problem.message + hintFor(before.at(-1)!));
       }
       const value = reader.document(tree.contents);
       const lineOf = (path: string) => lineOfPath(tree.contents!, reader, segmentsOf(path), lines);
