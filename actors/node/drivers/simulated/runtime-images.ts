@@ -71,6 +71,8 @@ export interface SimulatedImage {
   readonly exists?: boolean;
   /** Default 4 MiB. */
   readonly sizeBytes?: number;
+  /** The user that the image runs as. Default 65532; with 0, `runAsNonRoot` keeps it from starting. */
+  readonly uid?: number;
   /** Default 0. */
   readonly pullMs?: number;
   /** The error with which pulls fail; a function is called for each pull. */
@@ -147,7 +149,7 @@ export class SimulatedImages {
           : `${reference.replace(/:[^:/]*$/, '')}@sha256:${digestOf(reference)}`,
       ],
       sizeBytes: this.described(reference).sizeBytes ?? DEFAULT_SIZE_BYTES,
-      uid: IMAGE_UID,
+      uid: this.described(reference).uid ?? IMAGE_UID,
       userName: '',
       isPinned: reference === SANDBOX_IMAGE,
     };

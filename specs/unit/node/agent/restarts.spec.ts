@@ -6,7 +6,7 @@ import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
 async function crashing(
   run: SimulatedRun | ((attempt: number) => SimulatedRun),
   pod: Pod,
-  image: { pullMs?: number } = {},
+  image: { pullMs?: number; uid?: number } = {},
 ) {
   const starts: number[] = [];
   const all: Stage = stage({
@@ -143,7 +143,7 @@ test.each([
   ],
   ['root refused', { securityContext: { runAsNonRoot: true } }, 'CreateContainerConfigError', /runAsNonRoot/],
 ])('%s: the container waits and says why', async (_what, container, reason, message) => {
-  const all = await crashing({}, aPod('web', container));
+  const all = await crashing({}, aPod('web', container), { uid: 0 });
   await all.clock.advance(30_000);
   expect(mainOf(all).state?.waiting).toEqual({ reason, message: expect.stringMatching(message) });
   expect(all.starts).toEqual([]);
