@@ -1,4 +1,4 @@
-// Which nats-server specs of clusters run: what NATS_SERVER names, else the newer one that `npm test` has brought, else
+// Which nats-server specs of clusters run: what NATS_SERVER names, else the newer one that `npm run test:system` has brought, else
 // the machine's own, which may lose acknowledged writes when its neighbours are cut off.
 import { existsSync } from 'node:fs';
 import path from 'node:path';
@@ -8,5 +8,8 @@ const BROUGHT = path.join(__dirname, '../../node_modules/.cache/nats-server');
 
 /** The environment in which servers and the compiled command find it. */
 export const newerServer = {
-  NATS_SERVER: process.env.NATS_SERVER || (existsSync(BROUGHT) ? BROUGHT : findServer(process.env)),
+  // Looked up on use: the in-memory specs import this file on machines that have no nats-server.
+  get NATS_SERVER(): string {
+    return process.env.NATS_SERVER || (existsSync(BROUGHT) ? BROUGHT : findServer(process.env));
+  },
 };

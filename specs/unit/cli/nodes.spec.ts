@@ -217,7 +217,7 @@ describe('label and annotate', () => {
       "error: --overwrite is false but found the following declared annotation(s): 'owner' already has a value (ann)\n",
     );
     const { metadata } = await rig.client.get('nodes', 'n1');
-    expect([metadata.labels, metadata.annotations?.owner]).toEqual([{}, 'ann']);
+    expect([metadata.labels, metadata.annotations?.owner]).toEqual([undefined, 'ann']);
   });
 
   test.each([

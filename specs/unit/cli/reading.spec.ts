@@ -139,7 +139,9 @@ test('describe finds by the beginning of a name and ends with the events', async
   await running('nginx-pod');
   const { code, out } = await rig.run('describe pod nginx');
   expect(code).toBe(0);
-  expect(out).toMatch(/^Name: {9}nginx-pod\nNamespace: {4}default\n/);
+  expect(out).toMatch(
+    /^Name: {13}nginx-pod\nNamespace: {8}default\nPriority: {9}0\nService Account: {2}default\n/,
+  );
   expect(out.trimEnd().split('\n').at(-1)).toMatch(
     /^ {2}Normal {2}Scheduled {2}\d+s {4}troupe-host {2}Successfully assigned default\/nginx-pod to n1$/,
   );
@@ -218,17 +220,22 @@ test('version asks the service', async () => {
 
 test('api-resources', async () => {
   const { out } = await rig.run('api-resources');
-  expect(out.split('\n').slice(0, 2)).toEqual([
-    'NAME                        SHORTNAMES          APIVERSION                   NAMESPACED   KIND',
-    'configmaps                  cm                  v1                           true         ConfigMap',
-  ]);
+  const rows = out.split('\n').map((line) => line.split(/ +/));
+  expect(rows[0]).toEqual(['NAME', 'SHORTNAMES', 'APIVERSION', 'NAMESPACED', 'KIND']);
+  expect(rows).toContainEqual(['configmaps', 'cm', 'v1', 'true', 'ConfigMap']);
   expect((await rig.run('api-resources -o name --namespaced=false')).out.split('\n')).toEqual([
+    'apiservices.apiregistration.k8s.io',
+    'clusterrolebindings.rbac.authorization.k8s.io',
+    'clusterroles.rbac.authorization.k8s.io',
     'customresourcedefinitions.apiextensions.k8s.io',
+    'ingressclasses.networking.k8s.io',
+    'mutatingwebhookconfigurations.admissionregistration.k8s.io',
     'namespaces',
     'nodes',
     'persistentvolumes',
     'priorityclasses.scheduling.k8s.io',
     'storageclasses.storage.k8s.io',
+    'validatingwebhookconfigurations.admissionregistration.k8s.io',
     'volumesnapshotclasses.snapshot.storage.k8s.io',
     'volumesnapshotcontents.snapshot.storage.k8s.io',
     '',

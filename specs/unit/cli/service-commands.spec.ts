@@ -140,7 +140,7 @@ test.each([
   [
     'port-forward node/n1 80',
     'error: cannot forward ports of nodes: only pods and resources that select pods are supported: ' +
-      'services, deployments, replicasets, daemonsets, statefulsets, jobs',
+      'services, deployments, replicasets, replicationcontrollers, daemonsets, statefulsets, jobs',
   ],
   ['port-forward svc/gone 80', 'Error from server (NotFound): services "gone" not found'],
   ['logs node/n1', 'error: cannot get the logs from nodes: only pods have logs'],

@@ -319,8 +319,9 @@ test('a store that never says whether it wrote is not asked for ever', async () 
 
 test('asking twice gives what was given, and a dry run takes nothing', async () => {
   const dry: any = await until(client.create(service('web'), { dryRun: true }));
-  expect(dry.spec.clusterIP).toBeUndefined();
-  const web = await create('web');
+  const web = await create('web', { clusterIP: dry.spec.clusterIP });
+  expect(web.spec.clusterIP).toMatch(/^10\.96\./);
+  expect(web.spec.clusterIP).toBe(dry.spec.clusterIP);
   const [{ object: again }]: any = await until(client.apply(service('web', { selector: { app: 'web' } })));
   expect(again.spec).toMatchObject({ clusterIP: web.spec.clusterIP, selector: { app: 'web' } });
 });

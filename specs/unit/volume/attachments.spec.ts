@@ -189,9 +189,9 @@ test('a machine whose name another one has taken has it for as long, once its po
   await world.pass(90);
   expect(await attach('b', 'n2')).toBe(true);
   expect(await world.eventsOf('pv')).toEqual([
-    'ForcedDetach: Node n1 was replaced by another machine and did not release the volume: it is now available to other nodes',
     'NodeReplaced: Node n1 was replaced by another machine while its pods were using the ' +
       'volume: waiting up to 6 minutes for the machine to release it',
+    'ForcedDetach: Node n1 was replaced by another machine and did not release the volume: it is now available to other nodes',
   ]);
 });
 
