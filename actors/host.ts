@@ -6,6 +6,7 @@ import { leaseKind } from '../schemas/lease.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { FALLBACK_CLASS } from '../schemas/volume/default-class.ts';
 import { podTemplateKind } from '../schemas/workload/template-kind.ts';
+import { grantFor } from './access/authorizer.ts';
 import { RBAC_DEFINITIONS } from './access/roles.ts';
 import { AccessService } from './access/service.ts';
 import { ServiceAccount } from './account/actor.ts';
@@ -111,7 +112,10 @@ function definitionsFor(
 }
 
 export interface StartHostOptions
-  extends Omit<HostOptions, 'definitions' | 'networks' | 'sharedRule' | 'hostedKind' | 'view' | 'prepare'> {
+  extends Omit<
+    HostOptions,
+    'definitions' | 'networks' | 'sharedRule' | 'isAllowed' | 'hostedKind' | 'view' | 'prepare'
+  > {
   /** Custom kinds to serve in addition to the built-in ones. */
   readonly definitions?: readonly ActorDefinition[];
   readonly liveness?: Partial<LivenessLimits>;
@@ -154,6 +158,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   const kernel = await Host.start(
     {
       nodeRules,
+      isAllowed: grantFor,
       sharedRule: garbageCollection(),
       prepare: registerCustomKinds,
       ...options,

@@ -91,6 +91,12 @@ export const API_MESSAGES: readonly MessageRow[] = [
     'a History',
   ),
   row(
+    'inspect',
+    "The actor's statechart, state, timers, supervision state and recent messages. Hosts record for two minutes.",
+    'nothing',
+    'an Inspection',
+  ),
+  row(
     'list',
     'Lists a namespace (`_`: all). `labelSelector`, `fieldSelector`, `limit`, `continue`, `resourceVersion`, `asOf`.',
     'nothing',

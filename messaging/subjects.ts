@@ -56,6 +56,11 @@ export const SUBJECTS = {
     form: 'troupe.<cluster>.dead.<plural>.<namespace>.<name>',
     about: 'Dead letters, with the reason.',
   },
+  inspect: {
+    form: 'troupe.<cluster>.inspect.<plural>.<namespace>.<name>',
+    about:
+      "Between hosts, for the `inspect` verb. Every host starts to record messages, and the actor's owner replies.",
+  },
   join: {
     form: 'troupe.<cluster>.join.<token>',
     about: 'Requests a credential; the only subject a join token may publish to. Served by signing hosts.',
@@ -169,6 +174,8 @@ export function subjectsOf(cluster: string) {
     services: `${root}.svc.>`,
     dead: (id: ActorId) => `${root}.dead.${path(id)}`,
     deadAll: `${root}.dead.>`,
+    inspect: (id: ActorId) => `${root}.inspect.${path(id)}`,
+    inspections: `${root}.inspect.*.*.*`,
   };
 }
 
@@ -312,6 +319,11 @@ export function parseJoin(subject: string): string {
 /** Reads the last token of `…trust.<verb>`. */
 export function parseTrust(subject: string): string {
   return subject.slice(subject.lastIndexOf('.') + 1);
+}
+
+/** Reads the actor's key from `…inspect.<plural>.<namespace>.<name>`. */
+export function parseInspect(subject: string): string {
+  return subject.split('.').slice(3).join('.');
 }
 
 /** Reads `…beat.<who>`. */

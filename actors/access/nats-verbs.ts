@@ -9,6 +9,7 @@ import { groupOf, type Kind, resourceOf } from '../../schemas/kind.ts';
 const VERBS: Readonly<Record<string, readonly [verb: string, subresource?: string]>> = {
   get: ['get'],
   history: ['get'],
+  inspect: ['get'],
   measure: ['get'],
   why: ['get'],
   usage: ['get'],

@@ -1,5 +1,7 @@
 // The options of a host.
 import type { World } from '../../messaging/ports.ts';
+import type { Attributes } from '../../schemas/access/attributes.ts';
+import type { UserInfo } from '../../schemas/access/user.ts';
 import type { ClusterNetworks } from './api/node-desk.ts';
 import type { NodeRulesOf } from './api/node-rules.ts';
 import type { SharedRule } from './dispatch/observation.ts';
@@ -24,6 +26,8 @@ export interface HostOptions {
   /** What nodes may say; without it they are not heard. */
   readonly nodeRules?: NodeRulesOf;
   readonly sharedRule?: SharedRule;
+  /** Decides which other actors the `inspect` verb names to a limited user. Default: none. */
+  readonly isAllowed?: (view: View, user: UserInfo, attributes: Attributes) => unknown;
   /** Runs only the user's kind with this plural. Default: every kind that is not a user's. */
   readonly hostedKind?: string;
   /** A running view of the same process, to be shared. */

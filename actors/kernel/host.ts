@@ -20,6 +20,7 @@ import { Dispatcher } from './dispatch/dispatcher.ts';
 import type { SharedRule } from './dispatch/observation.ts';
 import { Notes } from './events/notes.ts';
 import type { HostOptions } from './host-options.ts';
+import { Inspector } from './inspect/inspector.ts';
 import { KERNEL_LIMITS, type KernelLimits } from './limits.ts';
 import { answerPings, subjectsFor } from './registry/hosted.ts';
 import { Registry } from './registry/registry.ts';
@@ -53,6 +54,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   readonly sharedRule: SharedRule | undefined;
   readonly hostedKind?: string;
   readonly registry: Registry;
+  readonly inspector: Inspector;
   private readonly dispatcher: Dispatcher;
   private readonly incarnation: string;
   private readonly catalog: Catalog;
@@ -108,6 +110,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.sharedRule = options.sharedRule;
     this.registry = new Registry(options.definitions);
     this.catalog = new Catalog(this, clock, this.registry);
+    this.inspector = new Inspector(this, this.catalog, options);
     this.dispatcher = new Dispatcher(this);
     this.deadlines = new Deadlines(clock, this);
     const onChange = () => this.shards?.consider();
@@ -117,12 +120,8 @@ export class Host implements ActivationHost, DeadlinesHost {
     const told = { reads, holds: () => this.shards.all, since: () => this.leases.since };
     const onLapsed = () => this.shards?.letGo();
     this.hosts = new Hosts({ ...shared, ...told, bus, subjects, onLapsed, onReplaced: () => this.giveWay() });
-    this.leases = new Leases({
-      ...shared,
-      bucket: buckets.leases,
-      hosts: this.hosts,
-      hostedKind: this.hostedKind,
-    });
+    const { hosts, hostedKind } = this;
+    this.leases = new Leases({ ...shared, bucket: buckets.leases, hosts, hostedKind });
     this.shards = new Shards({
       ...shared,
       hosts: this.hosts,
@@ -142,13 +141,14 @@ export class Host implements ActivationHost, DeadlinesHost {
       deliver: (id, event, uid) => this.deliverResult(id, event, uid),
       owns: (id) => this.owns(id),
       registry: this.registry,
+      inspector: this.inspector,
     });
     const rules = options.nodeRules?.({ view, bucket: this.bucket });
     const deliver = (id: ActorId, mail: Mail) => this.catalog.activate(id).deliver(mail);
     this.mailroom = new Mailroom({ bus, clock, trace, subjects, rules, newId, deliver });
     const shape = { cluster, shards: limits.shards, networks: options.networks };
     this.nodeDesk = rules && new NodeDesk({ bus, trace, subjects, rules, shape });
-    const door = { host: this, events: buckets.events, nodeRules: rules };
+    const door = { host: this, events: buckets.events, nodeRules: rules, inspector: this.inspector };
     this.door = options.door === false ? undefined : new Door(door);
   }
 
@@ -235,6 +235,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     prepare?.(this);
     if (this.hostedKind) answerPings(this.world.bus, subjects, this.hostedKind, signal);
     this.dispatcher.start();
+    this.inspector.start();
     this.hosts.start();
     await this.leases.start();
     await this.shards.balance();

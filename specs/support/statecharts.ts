@@ -1,32 +1,20 @@
 // Draws each machine as a Mermaid state diagram for the reference.
-import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import type { AnyStateMachine } from 'xstate';
 import { DEFINITIONS } from '../../actors/host.ts';
+import { statechartOf } from '../../actors/kernel/inspect/statechart.ts';
 import { Database } from '../../examples/kinds/database.ts';
 import { Order } from '../../examples/kinds/order.ts';
 
-function edgesOf(node: AnyStateNode, from: string): string[] {
-  const labels = new Map<string, Set<string>>();
-  for (const transition of [...node.transitions.values(), node.always ?? []].flat()) {
-    const delay = 'delay' in transition ? transition.delay : undefined;
-    const label =
-      delay === undefined
-        ? transition.eventType
-        : `after ${typeof delay === 'number' ? `${delay / 1000} s` : delay}`;
-    for (const { key } of transition.target ?? []) labels.set(key, (labels.get(key) ?? new Set()).add(label));
-  }
-  return [...labels].map(([to, all]) =>
-    [`${from} --> ${to}`, [...all].filter(Boolean).join(', ')].filter(Boolean).join(': '),
-  );
-}
-
-function diagram({ root, config }: AnyStateMachine): string {
-  const fromAny = edgesOf(root, 'any');
-  const states = Object.values(root.states).flatMap((node) =>
-    node.type === 'final' ? `${node.key} --> [*]` : edgesOf(node, node.key),
-  );
+function diagram(machine: AnyStateMachine): string {
+  const { states, transitions } = statechartOf(machine);
+  const edgesFrom = (id: string) =>
+    transitions
+      .filter(({ from }) => from === id)
+      .map(({ to, events }) => [`${id || 'any'} --> ${to}`, events.join(', ')].filter(Boolean).join(': '));
+  const fromAny = edgesFrom('');
   const lines = [
-    `[*] --> ${config.initial}`,
-    ...states,
+    `[*] --> ${machine.config.initial}`,
+    ...states.flatMap(({ id, type }) => (type === 'final' ? `${id} --> [*]` : edgesFrom(id))),
     ...(fromAny.length > 0 ? ['state "any state" as any', ...fromAny] : []),
   ];
   return ['```mermaid', 'stateDiagram-v2', ...lines.map((line) => `  ${line}`), '```'].join('\n');

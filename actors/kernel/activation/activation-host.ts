@@ -4,6 +4,7 @@ import type { ActorId } from '../../../messaging/identity.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import type { AdmissionHost } from '../admission/plugin.ts';
 import type { SharedRule } from '../dispatch/observation.ts';
+import type { MessageLog } from '../inspect/message-log.ts';
 import type { KernelLimits } from '../limits.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -24,6 +25,7 @@ export interface ActivationHost extends AdmissionHost {
   readonly registry: Registry;
   readonly sharedRule: SharedRule | undefined;
   readonly limits: KernelLimits;
+  readonly inspector: { readonly log: MessageLog | undefined };
   /** False once the host has given up the actor's shard. */
   owns(id: ActorId): boolean;
   /** False when the shard's last holder left nothing under way: what its actors want was asked for already. */

@@ -95,6 +95,11 @@ export class Activation {
     return this.held.now?.record.actor.settled ?? true;
   }
 
+  get workload(): { mailbox: number; effects: number; failures: number } {
+    const failures = this.supervision.recentFailures(this.host.world.clock.monotonic());
+    return { mailbox: this.mailbox.depth, effects: this.underWay, failures };
+  }
+
   /** An effect begins; the returned function says that it has ended. */
   begin(): () => void {
     this.underWay += 1;
@@ -110,7 +115,8 @@ export class Activation {
       return;
     }
     this.usedAt = this.host.world.clock.monotonic();
-    if (this.mailbox.push(mail) && !this.working) void this.work();
+    const logged = this.host.inspector.log?.received(this.key, mail, this.held);
+    if (this.mailbox.push(logged ?? mail) && !this.working) void this.work();
   }
 
   /** The view has seen a revision of this record. A higher one than ours was written by somebody else. */

@@ -17,7 +17,7 @@ import type { Asking } from '../sharding/asking.ts';
 import type { Router } from '../sharding/router.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
-import type { ActiveActor } from './activation-host.ts';
+import type { ActivationHost, ActiveActor } from './activation-host.ts';
 import { CHILD_QUARANTINED, EFFECT_FAILED } from './decide.ts';
 import type { Mail } from './mailbox.ts';
 import type { Effect } from './step.ts';
@@ -38,6 +38,7 @@ export interface PerformerOptions {
   /** False when this host may not act for the actor any more. */
   readonly owns: (id: ActorId) => boolean;
   readonly registry: Registry;
+  readonly inspector: ActivationHost['inspector'];
 }
 
 export class Performer {
@@ -59,6 +60,7 @@ export class Performer {
   ): Promise<void> | undefined {
     if (effect.type === 'announce') {
       const { fact, ...more } = effect.params as { fact: string };
+      this.options.inspector.log?.add('fact', activation.key, '', fact);
       this.tell(activation.key, () => this.facts.announce(activation.id, fact, record, revision, more));
       return;
     }
@@ -113,12 +115,14 @@ export class Performer {
       cluster: this.options.cluster,
       view: this.options.view,
       ask: (to, event, how) => this.options.asking.askBetween(id, to, event, { ...sender, ...how }),
-      askNode: (node, verb, body, how) =>
-        this.options.router.askNode(node, verb, body, {
+      askNode: (node, verb, body, how) => {
+        this.options.inspector.log?.add('request', key, `node/${node}`, verb);
+        return this.options.router.askNode(node, verb, body, {
           epoch: epochOf(this.options.view, node),
           ...sender,
           ...how,
-        }),
+        });
+      },
       note: (occurrence) => this.options.notes.note(involved(record), occurrence),
     };
   }

@@ -26,6 +26,10 @@ export class Supervision {
     return { type: 'retry', delayMs: backOff(this.failures.length - 1, FIRST_RETRY_MS, MOST_RETRY_MS) };
   }
 
+  recentFailures(nowMs: number): number {
+    return this.failures.filter((at) => nowMs - at < this.limits.periodMs).length;
+  }
+
   forgive(): void {
     this.failures = [];
   }

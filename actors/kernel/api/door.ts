@@ -29,6 +29,7 @@ import { headersOf } from '../activation/decide.ts';
 import { admitAction } from '../admission/actions.ts';
 import { writeNodeEvent } from '../events/node-events.ts';
 import { isPastRead, PastReads } from '../history/past-reads.ts';
+import type { Inspector } from '../inspect/inspector.ts';
 import type { VerbHost } from '../registry/definition.ts';
 import { discover, servedKind, unknownKind } from '../registry/discovery.ts';
 import { criteriaOf } from './listing.ts';
@@ -46,13 +47,15 @@ import { withJsonBody } from './yaml-body.ts';
 export interface DoorOptions {
   readonly host: VerbHost & ActivationHost;
   readonly events: Bucket;
+  readonly inspector: Inspector;
   /** Without them nodes are not served. */
   readonly nodeRules?: NodeRules;
 }
 
-const READS = ['get', 'list', 'watch', 'history', 'usage', 'logs', 'exec', 'attach', 'portforward'] as const;
+const READS = ['get', 'list', 'watch', 'history', 'usage', 'inspect'] as const;
+const STREAMS = ['logs', 'exec', 'attach', 'portforward'] as const;
 /** Verbs that may be about many objects. */
-const MANY = new Set(['list', 'watch', 'usage']);
+const MANY = new Set(['list', 'watch', 'usage', 'inspect']);
 /** Requests up to this size are served while large ones are refused, so that nodes and reads keep working. */
 const SMALL_REQUEST_BYTES = 16 * 1024;
 
@@ -77,7 +80,7 @@ export class Door {
 
   async open(): Promise<void> {
     const { host } = this.options;
-    const verbs = [...VERBS, ...READS, ...this.own, ...EVENT_VERBS];
+    const verbs = [...VERBS, ...READS, ...STREAMS, ...this.own, ...EVENT_VERBS];
     this.service = await host.world.bus.serve(
       {
         name: `troupe-${host.cluster}`,
@@ -188,6 +191,8 @@ export class Door {
       }
       case 'history':
         return { value: await this.past.history(kind, address, options) };
+      case 'inspect':
+        return { value: await this.options.inspector.inspect(address, user) };
       case 'list':
         return this.list(kind, address, options);
       case 'watch': {

@@ -14,7 +14,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 const MAX_ID = 256;
 const MAX_SENDER = 1_024;
 
-const READ_VERBS = new Set(['get', 'list', 'watch', 'history', 'usage', 'why', 'measure']);
+const READ_VERBS = new Set(['get', 'list', 'watch', 'history', 'inspect', 'usage', 'why', 'measure']);
 
 export type { Options };
 

@@ -1,0 +1,77 @@
+// The reply of the `inspect` verb: an actor's statechart, state, timers, supervision state and recent messages. It
+// holds neither the actor's context nor message bodies, because both can quote a Secret.
+
+/** Hosts record messages for this long after an `inspect` request. */
+export const RECORDING_MS = 120_000;
+
+export interface ChartState {
+  /** The path from the root, such as `open.paying`. */
+  readonly id: string;
+  readonly name: string;
+  /** Absent for a top-level state. */
+  readonly parent?: string;
+  readonly type: 'atomic' | 'compound' | 'parallel' | 'final' | 'history';
+  readonly isInitial: boolean;
+}
+
+export interface ChartTransition {
+  /** Empty for a transition from any state. */
+  readonly from: string;
+  readonly to: string;
+  /** Event types and delays. Empty if only the context triggers it. */
+  readonly events: readonly string[];
+}
+
+export interface Statechart {
+  readonly states: readonly ChartState[];
+  readonly transitions: readonly ChartTransition[];
+}
+
+export interface ActorMessage {
+  /** Epoch milliseconds by the host's clock. The fraction orders the messages of one host. */
+  readonly atMs: number;
+  /** `request`: from an actor to a node's agent. */
+  readonly type: 'message' | 'timer' | 'request' | 'fact';
+  /**
+   * An actor's key, `node/<name>`, `api` or `host`; empty for the subscribers of a fact. An actor that the user may
+   * not get appears as `<plural>._._`.
+   */
+  readonly from: string;
+  readonly to: string;
+  /** The event type, timer, node verb or fact. */
+  readonly name: string;
+  readonly user?: string;
+  /** The commit that the message caused, and the state after it. */
+  readonly revision?: number;
+  readonly state?: unknown;
+  /** The error code, if it was rejected. */
+  readonly error?: string;
+}
+
+export interface ActorInspection {
+  readonly apiVersion: 'troupe.dev/v1';
+  readonly kind: 'Inspection';
+  /** Absent if no host owns the actor, as when the service that hosts its kind is down. */
+  readonly owner?: {
+    readonly host: string;
+    readonly shard: number;
+    readonly statechart: Statechart;
+    /** The actor is quarantined when more than `intensity` steps fail within `periodMs`. */
+    readonly intensity: number;
+    readonly periodMs: number;
+    readonly mailboxLimit: number;
+    /** Absent while the actor is not in memory. */
+    readonly activation?: { readonly mailbox: number; readonly effects: number; readonly failures: number };
+    /** Oldest first, and complete since `recordedSinceMs`. */
+    readonly messages: readonly ActorMessage[];
+    readonly recordedSinceMs: number;
+  };
+  /** Absent if the object does not exist. */
+  readonly actor?: {
+    readonly revision: number;
+    readonly state: unknown;
+    readonly settled: boolean;
+    readonly timers: readonly { readonly name: string; readonly dueMs: number }[];
+    readonly quarantine?: { readonly since: string; readonly event: string; readonly message: string };
+  };
+}
