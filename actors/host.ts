@@ -29,6 +29,7 @@ import { passiveActor } from './kernel/registry/passive.ts';
 import { Compactor } from './kernel/store/compactor.ts';
 import { openBuckets } from './kernel/store/host-buckets.ts';
 import { checkedRetention, type Retention } from './kernel/store/retention.ts';
+import { serveHostMetrics } from './kernel/telemetry/host-metrics.ts';
 import { nodeActor } from './node/actor.ts';
 import { nodeRules } from './node/authority/rules.ts';
 import { LIVENESS, type LivenessLimits } from './node/liveness.ts';
@@ -184,6 +185,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
     throw error;
   }
   kernel.stopped.addEventListener('abort', kinds.crash);
+  serveHostMetrics([kernel, ...kinds.hosts]);
   const stop = () => kinds.stop().finally(() => kernel.stop());
   const crash = () => kernel.crash();
   return { kernel, ranges, stop, crash, [Symbol.asyncDispose]: stop };

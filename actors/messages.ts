@@ -191,6 +191,13 @@ export const NODE_MESSAGES: readonly MessageRow[] = [
     answer: NodeUse,
   },
   {
+    subject: toNode('metrics'),
+    from: 'gateway',
+    about: "Report the agent's metrics.",
+    body: 'nothing',
+    answer: 'the Prometheus text format',
+  },
+  {
     subject: toNode('logs'),
     from: 'door',
     about: 'Stream its log.',

@@ -10,6 +10,7 @@ import { connectNats } from '../messaging/nats/index.ts';
 import { pickSettings } from '../messaging/nats/settings.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { silentTrace, systemClock, systemRandom } from '../messaging/system/index.ts';
+import { isTraceparent } from '../messaging/telemetry/tracer.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { MAX_MANIFEST_BYTES } from '../schemas/manifest.ts';
 import { decodeText } from '../schemas/yaml/encoding.ts';
@@ -162,7 +163,7 @@ async function standardInput(): Promise<Uint8Array> {
 async function connect(context: Context, options: ConnectOptions, clock: Clock): Promise<Connection> {
   const random = systemRandom();
   const { cluster, server } = context;
-  const { requestTimeoutMs, onWarning, onRepeat } = options;
+  const { requestTimeoutMs } = options;
   const nats = await connectNats({
     servers: server.split(','),
     ...pickSettings(context),
@@ -177,7 +178,9 @@ async function connect(context: Context, options: ConnectOptions, clock: Clock):
     const text = `the NATS server at ${withoutSecrets(server)} does not accept these credentials`;
     throw new TroupeError('UNAUTHORIZED', text, { cause: error });
   });
-  const client = clientOf({ bus: nats.bus, clock, random, cluster, requestTimeoutMs, onWarning, onRepeat });
+  const { TRACEPARENT } = process.env;
+  const traceparent = isTraceparent(TRACEPARENT) ? () => TRACEPARENT : undefined;
+  const client = clientOf({ bus: nats.bus, clock, random, cluster, traceparent, ...options });
   const close = async () => {
     await client.close();
     await nats.close();

@@ -11,6 +11,7 @@ import { connectFrom } from './connect.ts';
 import { openDesks } from './desks.ts';
 import { keepCredential } from './join/renewal.ts';
 import { type Plan, placeOf } from './place.ts';
+import { FLUSH_MS, startTracing } from './tracing/start.ts';
 
 /** Handing everything over may not take longer; the next host takes it anyway. */
 const STOP_MS = 7_000;
@@ -46,7 +47,9 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
   const { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool } = options;
   const natsDirectory = options.directory === undefined ? undefined : placeOf(options.directory).nats;
   const own = { asksServers: true, natsDirectory };
-  const { world, nats, context } = await connectFrom({ ...options, ...own, name: `host ${name}` });
+  const { nats, context, ...connected } = await connectFrom({ ...options, ...own, name: `host ${name}` });
+  const tracing = await startTracing({ role: 'host', name, cluster: context.cluster, clock, trace });
+  const world = { ...connected.world, tracer: tracing?.tracer };
   const given = { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool };
   const ending = new AbortController();
   try {
@@ -88,6 +91,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
   } finally {
     ending.abort();
     await within(clock, STOP_MS, nats.close());
+    if (tracing) await within(clock, FLUSH_MS, tracing.stop());
   }
 }
 

@@ -31,6 +31,7 @@ import { untilAborted, within } from './host-process.ts';
 import { keepCredential } from './join/renewal.ts';
 import type { NodeLimits } from './place.ts';
 import { makePlace, namesOf, type Place, type Plan, readPlan } from './place.ts';
+import { FLUSH_MS, startTracing } from './tracing/start.ts';
 
 const STOP_MS = 5_000;
 /** Every container has its own grace. */
@@ -68,6 +69,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const context = await loadContext(contextFile);
   if (!context) throw new TroupeError('SETUP', `there is no context file ${contextFile}`);
   const { cluster } = context;
+  const tracing = await startTracing({ role: 'node', name, cluster, clock, trace });
   const ending = sharedEnding();
   // What waits for hours would keep a process alive whose agent could not start, and nobody would start it again.
   const whileOn = AbortSignal.any([signal, ending.signal]);
@@ -84,7 +86,8 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
       node: name,
     });
     if (!joined) return;
-    const { world, shards, podNetwork, refused } = joined;
+    const { shards, podNetwork, refused } = joined;
+    const world = { ...joined.world, tracer: tracing?.tracer };
     const member = { role: 'node', name } as const;
     void keepCredential({ context, contextFile, member, bus: world.bus, clock, trace, signal: whileOn });
     const note = notesOf(world, cluster, name);
@@ -113,6 +116,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
       STOP_MS,
       connecting.then(({ nats }) => nats.close()),
     );
+    if (tracing) await within(clock, FLUSH_MS, tracing.stop());
   }
 }
 

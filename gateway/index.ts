@@ -4,11 +4,13 @@
 import type { Client } from '../messaging/client/index.ts';
 import { sharedEnding } from '../messaging/ending.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
+import type { Tracer } from '../messaging/telemetry/tracer.ts';
 import { exchange } from './exchange.ts';
 import { GATEWAY_LIMITS, type GatewayLimits } from './limits.ts';
 import { Aggregation } from './proxy/aggregation.ts';
 import { routesOf } from './routes.ts';
 import { listen, type Tls } from './server.ts';
+import { GatewayTelemetry } from './telemetry.ts';
 import { upgrade } from './upgrades.ts';
 
 export { ADMINISTRATORS } from '../schemas/access/user.ts';
@@ -24,6 +26,7 @@ export interface GatewayOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly trace: Trace;
+  readonly tracer?: Tracer;
   readonly limits?: Partial<GatewayLimits>;
 }
 
@@ -49,7 +52,8 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
   const limits = { ...GATEWAY_LIMITS, ...options.limits };
   const ending = sharedEnding();
   const aggregation = new Aggregation({ client, random }, tls.proxyClient);
-  const routes = routesOf({ client, clock, random, limits }, aggregation);
+  const telemetry = new GatewayTelemetry(client, options.tracer);
+  const routes = routesOf({ client, clock, random, limits }, aggregation, telemetry);
   const world = { client, routes, clock, trace, limits, ending: ending.signal };
   const server = await listen({
     address,
@@ -58,7 +62,10 @@ export async function startGateway(options: GatewayOptions): Promise<Gateway> {
     clock,
     trace,
     limits,
-    onRequest: (request, response) => void exchange(request, response, world),
+    onRequest: (request, response) =>
+      void telemetry.observe(request, response, (own) =>
+        exchange(request, response, { ...world, client: own }),
+      ),
     onUpgrade: (request, socket, head) =>
       void upgrade({ client, random, aggregation, signal: ending.signal }, request, socket, head),
   });

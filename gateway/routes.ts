@@ -20,6 +20,7 @@ import type { Aggregation } from './proxy/aggregation.ts';
 import { withProxies } from './proxy/routes.ts';
 import type { Asked } from './request.ts';
 import { serveLogs } from './streams/index.ts';
+import type { GatewayTelemetry } from './telemetry.ts';
 
 type Route = (asked: Asked, words: Words) => Promise<Answer> | Answer;
 
@@ -30,7 +31,7 @@ const METHODS = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'] as const;
 /** Of names in Kubernetes, when each of their letters is written as `%XX`. */
 const LONGEST_WORD = 3 * 253;
 
-export function routesOf(world: WatchWorld, aggregation: Aggregation): Routes {
+export function routesOf(world: WatchWorld, aggregation: Aggregation, telemetry: GatewayTelemetry): Routes {
   const router = createRouter({ ignoreTrailingSlash: true, maxParamLength: LONGEST_WORD });
   const on = (methods: readonly (typeof METHODS)[number][], path: string, route: Route) =>
     router.on([...methods], path, () => {}, route);
@@ -40,6 +41,7 @@ export function routesOf(world: WatchWorld, aggregation: Aggregation): Routes {
   };
   for (const path of ['/healthz', '/livez', '/readyz']) on(['GET'], path, () => ({ text: 'ok' }));
   on(['GET'], '/version', () => ({ value: versionDocument() }));
+  for (const [path, route] of Object.entries(telemetry.routes())) on(['GET'], path, route);
   const { kinds } = world.client;
   const served = async () => aggregation.withResources(resourcesFor((await kinds.refresh()).all));
   const core = resourcesFor(SERVED_KINDS);

@@ -5,17 +5,19 @@ import { type RunningHost, startHost } from '../actors/host.ts';
 import type { View } from '../actors/kernel/store/view.ts';
 import type { Agent } from '../actors/node/agent/agent.ts';
 import type { EmbeddedMachine } from '../daemon/embedded-machine.ts';
-import { Client } from '../messaging/client/index.ts';
+import { Client, type ClientOptions } from '../messaging/client/index.ts';
 import { keyOf } from '../messaging/identity.ts';
 import { ManualClock, seededRandom } from '../messaging/memory/index.ts';
-import type { Bus, Clock, Random, World } from '../messaging/ports.ts';
+import type { Clock, World } from '../messaging/ports.ts';
 import { systemClock, systemRandom } from '../messaging/system/index.ts';
+import { scrape } from '../messaging/telemetry/scrape.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { ClusterFaults, type Member } from './cluster-faults.ts';
 import { type ClusterOptions, checkClusterOptions } from './cluster-options.ts';
 import { traceOf, warningHandler } from './logger.ts';
 import { scopedClock } from './scoped-clock.ts';
 import { type SimulatedNode, startSimulatedNode } from './simulated-node.ts';
+import { applicationTracing } from './tracing.ts';
 import { VirtualTime } from './virtual-time.ts';
 import { wire } from './wiring.ts';
 
@@ -42,10 +44,7 @@ export class Cluster extends Client {
   readonly #parts: Parts;
   #closed: Promise<void> | undefined;
 
-  constructor(
-    client: { bus: Bus; clock: Clock; random: Random; cluster: string } & Pick<ClusterOptions, 'onWarning'>,
-    parts: Parts,
-  ) {
+  constructor(client: ClientOptions, parts: Parts) {
     super({ ...client, ...parts.time?.clientPorts(client.bus) });
     // A wait that skipped ahead would time out before an HTTPS client had a chance to act.
     this.clock = parts.time && !parts.kubeconfigPath ? parts.time.waitClock : client.clock;
@@ -76,6 +75,12 @@ export class Cluster extends Client {
   async advance(duration: number | string): Promise<void> {
     if (this.#parts.time) return this.#parts.time.advance(duration);
     throw new TroupeError('BAD_REQUEST', 'advance requires startCluster({ time: "virtual" })');
+  }
+
+  /** The Prometheus metrics of a host or node, such as `h1` or `n1`. Errors: `UNAVAILABLE` if it is not running. */
+  metrics(name: string): Promise<string> {
+    const isHost = this.hosts.some(({ kernel }) => kernel.name === name);
+    return scrape(this.door.requester, isHost ? 'host' : 'node', name);
   }
 
   /** Stops nodes, hosts and connections in reverse start order. */
@@ -134,10 +139,20 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     const directory = machine?.natsDirectory ?? options.directory;
     const wiring = await wire({ ...options, directory }, { clock, random, trace });
     closers.push(() => wiring.close());
+    const tracing = await applicationTracing(cluster, trace);
     const worldOf = async (name: string): Promise<World> => {
       const { bus, store, close } = await wiring.connect(name);
       closers.push(close);
-      return { clock, random: random.fork(name), bus, store, trace, isSimulated: time && !options.api };
+      const tracer = tracing?.tracerOf(name);
+      return {
+        clock,
+        random: random.fork(name),
+        bus,
+        store,
+        trace,
+        tracer,
+        isSimulated: time && !options.api,
+      };
     };
     const targets = new Map<string, Member>();
     const faults = new ClusterFaults({ cluster, network: wiring.network, members: targets, time });
@@ -151,8 +166,9 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
       closers.push(api.close);
       kubeconfigPath = api.kubeconfigPath;
     }
+    const onWarning = warningHandler(trace, options.onWarning);
     return new Cluster(
-      { ...(await worldOf('client')), cluster, onWarning: warningHandler(trace, options.onWarning) },
+      { ...(await worldOf('client')), cluster, onWarning, traceparent: tracing?.traceparent },
       { ...members, faults, closers, time, kubeconfigPath },
     );
   } catch (error) {

@@ -2,6 +2,7 @@
 
 import { startKindHosts } from '../actors/cluster/custom/kind-hosts.ts';
 import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
+import { serveHostMetrics } from '../actors/kernel/telemetry/host-metrics.ts';
 import { chooseContext } from '../daemon/context.ts';
 import { Client } from '../messaging/client/index.ts';
 import { connectNats } from '../messaging/nats/index.ts';
@@ -10,6 +11,7 @@ import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { type Logger, traceOf, warningHandler } from './logger.ts';
 import { type NatsTarget, resolveTarget } from './nats-target.ts';
+import { applicationTracing } from './tracing.ts';
 
 /** Without `servers`, `context` or `connection`, the target is the cluster that the `troupe` command would use. */
 export interface ConnectOptions extends NatsTarget {
@@ -43,7 +45,8 @@ export interface HostKindsOptions extends ConnectOptions {
  */
 export async function connect(options: ConnectOptions = {}): Promise<Client> {
   const { world, cluster, onWarning, close } = await open(options);
-  return new ConnectedClient({ ...world, cluster, onWarning }, close);
+  const tracing = await applicationTracing(cluster, world.trace);
+  return new ConnectedClient({ ...world, cluster, onWarning, traceparent: tracing?.traceparent }, close);
 }
 
 /**
@@ -66,13 +69,13 @@ export async function hostKinds({ definitions, name: given, ...target }: HostKin
   try {
     // Fails when there is no such cluster, before a bucket is created for it.
     await new Client({ ...world, cluster }).list('crd', { limit: 1 });
-    const hosts = await startKindHosts({
-      world,
-      cluster,
-      definitions,
-      name: given ?? `service-${world.random.token(8)}`,
-    });
-    return new ConnectedClient({ ...world, cluster, onWarning }, () => hosts.stop().finally(close));
+    const name = given ?? `service-${world.random.token(8)}`;
+    const tracing = await applicationTracing(cluster, world.trace);
+    const traced = { ...world, tracer: tracing?.tracerOf(name) };
+    const kinds = await startKindHosts({ world: traced, cluster, definitions, name });
+    serveHostMetrics(kinds.hosts);
+    const client = { ...world, cluster, onWarning, traceparent: tracing?.traceparent };
+    return new ConnectedClient(client, () => kinds.stop().finally(close));
   } catch (error) {
     await close();
     throw error;

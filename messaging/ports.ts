@@ -2,6 +2,7 @@
 // trace. Real adapters are in `nats/` and `system/`, their twins in `memory/`; both pass the same conformance specs.
 // Code behind these ports never knows which side it runs on.
 import type { TroupeError } from '../schemas/errors.ts';
+import type { Tracer } from './telemetry/tracer.ts';
 
 /** The source of time and timers. All waiting uses it, so that a simulation can control time. */
 export interface Clock {
@@ -287,4 +288,6 @@ export interface World {
   readonly bus: Bus;
   readonly store: Store;
   readonly trace: Trace;
+  /** Absent when distributed tracing is off. */
+  readonly tracer?: Tracer;
 }

@@ -61,6 +61,11 @@ export const SUBJECTS = {
     about:
       "Between hosts, for the `inspect` verb. Every host starts to record messages, and the actor's owner replies.",
   },
+  metrics: {
+    form: 'troupe.<cluster>.metrics.host.<host>, and troupe.<cluster>.node.<node>.metrics',
+    about:
+      'Replies with Prometheus metrics. On `troupe.<cluster>.metrics.hosts` every host replies with its name.',
+  },
   join: {
     form: 'troupe.<cluster>.join.<token>',
     about: 'Requests a credential; the only subject a join token may publish to. Served by signing hosts.',
@@ -160,6 +165,8 @@ export function subjectsOf(cluster: string) {
     hostHere: (host: string) => `${root}.beat.host.${toToken(host)}.here`,
     /** For a kind that users' services host. Its shards are numbered `k0`, `k1`, … */
     hosted: (plural: string) => hostedSubjects(root, plural),
+    hostMetrics: (host: string) => `${root}.metrics.host.${toToken(host)}`,
+    metricsHosts: `${root}.metrics.hosts`,
     join: (token: string) => `${root}.join.${toToken(token)}`,
     joins: `${root}.join.*`,
     trust: (verb: string) => `${root}.trust.${verb}`,

@@ -112,7 +112,10 @@ export function defaultRoles(): (Role | RoleBinding)[][] {
         urls(`/api /api/* /apis /apis/* /openapi /openapi/* ${info}`),
       ),
       ...bound('system:public-info-viewer', AUTHENTICATED, urls(info)),
-      ...bound('system:monitoring', 'system:monitoring', urls('/healthz /livez /metrics /readyz')),
+      ...bound('system:monitoring', 'system:monitoring', [
+        ...urls('/healthz /livez /metrics /metrics/* /readyz'),
+        ...rules('get', { '': 'nodes/proxy' }),
+      ]),
       role('system:auth-delegator', reviews('tokenreviews', 'subjectaccessreviews')),
       role('system:aggregate-to-view', [...withStatus, ...rules(READ, EDITABLE, READ_ONLY)], 'view'),
       role('system:aggregate-to-edit', edit, 'edit'),

@@ -38,7 +38,7 @@ export const evictPod: OwnVerb = async (id, given, host, request) => {
       message: 'Eviction API: evicting',
       ...(graceSeconds === undefined ? {} : { graceSeconds }),
     };
-    await host.router.ask(id, event, { from: 'api', user: request.user });
+    await host.router.ask(id, event, { from: 'api', user: request.user, traceparent: request.traceparent });
   }
   return { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Success', code: 201 };
 };

@@ -57,7 +57,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   readonly inspector: Inspector;
   private readonly dispatcher: Dispatcher;
   private readonly incarnation: string;
-  private readonly catalog: Catalog;
+  readonly catalog: Catalog;
   private readonly deadlines: Deadlines;
   private readonly asking: Asking;
   private readonly performer: Performer;
@@ -70,7 +70,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   private readonly nodeDesk: NodeDesk | undefined;
   private readonly stopping = sharedEnding();
   readonly stopped: AbortSignal = this.stopping.signal;
-  private readonly door: Door | undefined;
+  readonly door: Door | undefined;
   private readonly replacing = new AbortController();
   private messages = 0;
 
@@ -138,7 +138,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.performer = new Performer({
       ...means,
       signal: this.stopping.signal,
-      deliver: (id, event, uid) => this.deliverResult(id, event, uid),
+      deliver: (id, event, uid, traceparent) => this.deliverResult(id, event, uid, traceparent),
       owns: (id) => this.owns(id),
       registry: this.registry,
       inspector: this.inspector,
@@ -306,9 +306,9 @@ export class Host implements ActivationHost, DeadlinesHost {
   }
 
   /** What an effect came to, unless the actor has moved or ended meanwhile. */
-  private deliverResult(id: ActorId, event: AnyEventObject, uid: string | undefined): void {
+  private deliverResult(id: ActorId, event: AnyEventObject, uid?: string, traceparent?: string): void {
     if (!this.owns(id)) return;
-    this.catalog.activate(id).deliver({ event, uid, id: this.nextId(), answer: () => {} });
+    this.catalog.activate(id).deliver({ event, uid, traceparent, id: this.nextId(), answer: () => {} });
   }
 
   /** The view has taken in a change: somebody else's is news to our activation and to the deadlines. */

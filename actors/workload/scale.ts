@@ -34,7 +34,13 @@ export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router, 
   const change = replicasPatch(paths, spec!.replicas);
   const patch = { ...(uid && { metadata: { uid } }), ...change };
   const options = joinOptions(resourceVersion ? { resourceVersion } : {}, request.options ?? {});
-  const sender = { from: 'api', options, id: request.id, user: request.user };
+  const sender = {
+    from: 'api',
+    options,
+    id: request.id,
+    user: request.user,
+    traceparent: request.traceparent,
+  };
   const { value } = await router.ask(id, { type: 'object.patch', body: patch }, sender);
   return scaleOf(value as KubeObject, paths);
 };

@@ -20,6 +20,7 @@ import { bringUp, type Up } from '../../daemon/start.ts';
 import type { StoreFlags } from '../../daemon/store-settings.ts';
 import { runSupervisor } from '../../daemon/supervisor.ts';
 import { stopCluster } from '../../daemon/take-down.ts';
+import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { type CommandDefinition, several } from '../command.ts';
 import { givenConnectionFlag } from '../connection-flags.ts';
 import { UsageError } from '../errors.ts';
@@ -124,7 +125,10 @@ export const command: CommandDefinition<UpFlags> = {
     session.print(`cluster "${up.plan.cluster}" ${word}: ${up.place.directory}`);
     session.print(nodeLine(up.node));
     session.print(`durability: ${up.durability}`);
-    sayWarnings(progress, up.warnings);
+    const tracing = tracingSettings(env);
+    sayWarnings(progress, [...up.warnings, ...tracing.warnings]);
+    if (wasRunning && tracing.exporter)
+      progress.say('OTEL_* variables apply only to new processes: to change them, run "troupe stop" first');
     if (up.already) return 0;
     const place = flags.directory
       ? ` --directory ${directory}`

@@ -5,6 +5,7 @@ import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
 import { startJoined } from '../../daemon/join/start.ts';
 import { placeOf, readPlan, type Settings } from '../../daemon/place.ts';
 import { machineName } from '../../daemon/start.ts';
+import { tracingSettings } from '../../daemon/tracing/settings.ts';
 import { several } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
@@ -66,6 +67,7 @@ export async function joinFrom(
     withinMs,
     plan,
   });
+  for (const warning of tracingSettings(io.env).warnings) session.warn(`WARNING: ${warning}`);
   const how = started.again ? 'has rejoined' : 'has joined';
   session.print(`${role} "${name}" ${how} cluster "${started.cluster}"`);
   session.print(`It runs in the background; troupe stop --directory ${directory} stops it.`);

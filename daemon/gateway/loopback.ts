@@ -46,7 +46,16 @@ export async function serveOnLoopback(cluster: string, world: World): Promise<Lo
       proxyClient: certificates.proxyClient,
       clientAuthority: certificates.authority,
     };
-    gateway = await startGateway({ client, address: '127.0.0.1', port: 0, tls, clock, random, trace });
+    gateway = await startGateway({
+      client,
+      address: '127.0.0.1',
+      port: 0,
+      tls,
+      clock,
+      random,
+      trace,
+      tracer: world.tracer,
+    });
     if (await publishAuthority(world, cluster, { certificate: certificates.authority, isTemporary: true })) {
       await publishAuthentication(client, certificates).catch(({ message }) =>
         trace.log('warn', 'extension-apiserver-authentication was not published', { message }),

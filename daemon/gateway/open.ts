@@ -121,7 +121,7 @@ interface Opened {
 
 async function open(kept: Kept, client: Client, attempt: number): Promise<Opened> {
   const { place, cluster, world, secret, listen } = kept;
-  const { clock, random, trace } = world;
+  const { clock, random, trace, tracer } = world;
   // Loaded here, since a host is to serve its actors before anything else.
   const { startGateway } = await import('../../gateway/index.ts');
   const address = listen?.address ?? LOOPBACK;
@@ -132,7 +132,7 @@ async function open(kept: Kept, client: Client, attempt: number): Promise<Opened
   const first = await certificates();
   await publishAuthority(world, cluster, { certificate: first.authority, isTemporary: false });
   const tls = tlsOf(first);
-  const gateway = await startGateway({ client, address, port, tls, clock, random, trace });
+  const gateway = await startGateway({ client, address, port, tls, clock, random, trace, tracer });
   if (!listen) writePrivate(place.apiPort, `${gateway.port}\n`);
   return { gateway, address, certificates };
 }

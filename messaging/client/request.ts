@@ -19,6 +19,7 @@ export interface Requester {
   readonly random: Random;
   readonly subjects: Subjects;
   readonly onBehalfOf?: UserInfo;
+  readonly traceparent?: () => string | undefined;
   readonly requestTimeoutMs: number;
   readonly pendingWriteMs?: number;
   readonly onRepeat: (reason: TroupeError) => void;
@@ -46,9 +47,12 @@ export interface ApiAnswer {
 const EMPTY = new Uint8Array(0);
 
 /** The headers of a request: its id, and the options that are set. */
-export function requestHeaders({ random, onBehalfOf }: Requester, options: object | undefined): Headers {
+export function requestHeaders(requester: Requester, options: object | undefined): Headers {
+  const { random, onBehalfOf } = requester;
   const headers: Record<string, string> = { [HEADER.id]: random.uuid(), [HEADER.from]: 'client' };
   if (onBehalfOf) headers[HEADER.user] = userHeader(onBehalfOf);
+  const traceparent = requester.traceparent?.();
+  if (traceparent) headers[HEADER.traceparent] = traceparent;
   if (options) checkPoint(options);
   const text = options && JSON.stringify(options);
   if (text && text !== '{}') headers[HEADER.options] = text;

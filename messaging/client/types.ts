@@ -17,6 +17,8 @@ export interface ClientOptions {
   readonly cluster: string;
   /** @internal For the gateway: the authorized user that writes are attributed to. */
   readonly onBehalfOf?: UserInfo;
+  /** Returns the W3C `traceparent` to send with a request. */
+  readonly traceparent?: () => string | undefined;
   /** Timeout of one request, including retries. Default 30,000. */
   readonly requestTimeoutMs?: number;
   /** Timeout of a write that a host may be working on, as during a webhook call. Default: `requestTimeoutMs`. */

@@ -24,6 +24,7 @@ export type KindHostOptions = Pick<
 >;
 
 export interface KindHosts {
+  readonly hosts: readonly Host[];
   /** Hands the actors over to the other replicas. */
   stop(): Promise<void>;
   crash(): void;
@@ -64,7 +65,7 @@ export async function startKindHosts({
     await stop();
     throw error;
   }
-  return { stop, crash };
+  return { hosts: [...hosts], stop, crash };
 }
 
 /** Stores the kind as a CustomResourceDefinition, from which every host and gateway serves it. */

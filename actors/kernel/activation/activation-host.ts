@@ -1,22 +1,34 @@
 // What an activation needs of the host it lives on: the store, who owns what, and ears for what has happened.
 
 import type { ActorId } from '../../../messaging/identity.ts';
+import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import type { AdmissionHost } from '../admission/plugin.ts';
 import type { SharedRule } from '../dispatch/observation.ts';
 import type { MessageLog } from '../inspect/message-log.ts';
 import type { KernelLimits } from '../limits.ts';
-import type { ActorDefinition } from '../registry/definition.ts';
+import type { ActorDefinition, ActorLimits } from '../registry/definition.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { ActorRecord } from '../store/record.ts';
+import type { ActorCounts } from '../telemetry/actor-counts.ts';
 import type { Mail } from './mailbox.ts';
-import type { Effect } from './step.ts';
+import type { Effect, Stepper } from './step.ts';
+
+/** What the activations of one kind share. */
+export interface ActorKind {
+  readonly definition: ActorDefinition;
+  readonly stepper: Stepper;
+  readonly limits: ActorLimits;
+  readonly counts: ActorCounts;
+}
 
 /** What a host needs of an activation. */
 export interface ActiveActor {
   readonly id: ActorId;
   readonly key: string;
   readonly definition: ActorDefinition;
+  /** The span of the latest message. */
+  readonly span?: Span;
   /** Counts an effect as running until the returned function is called. */
   begin(): () => void;
 }

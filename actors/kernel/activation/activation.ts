@@ -21,8 +21,9 @@
 //
 // An exception from the machine is not an answer but a fault: the state is kept and supervision.ts judges.
 
-import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
+import { asTroupeError } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { admitOnce } from '../admission/slow-results.ts';
 import { checkObjectSize } from '../api/sizes.ts';
@@ -30,17 +31,17 @@ import type { VerbOutcome } from '../api/verbs.ts';
 import { RECONCILE } from '../dispatch/observation.ts';
 import { Reconciler } from '../dispatch/reconciler.ts';
 import { withFacts } from '../events/fact-outbox.ts';
-import { type ActorDefinition, type ActorLimits, tellable } from '../registry/definition.ts';
-import { type ActorRecord, present, presentRecord, stateOf } from '../store/record.ts';
-import type { ActivationHost } from './activation-host.ts';
-import { checkFormer, isPartOf } from './carried-out.ts';
+import { type ActorDefinition, tellable } from '../registry/definition.ts';
+import { type ActorRecord, present, stateOf } from '../store/record.ts';
+import { commitAttributes, messageSpan, withTrace } from '../telemetry/actor-spans.ts';
+import type { ActivationHost, ActorKind } from './activation-host.ts';
+import { checkFormer, isPartOf, storedAnswer } from './carried-out.ts';
 import { announcement, DEADLINE, type Decision, decide, decideVerb, isVerb, type Loaded } from './decide.ts';
 import { Fences } from './fences.ts';
 import { HeldRecord } from './held-record.ts';
 import { type Mail, Mailbox } from './mailbox.ts';
 import { quarantined } from './quarantine.ts';
 import { moved, unstored } from './retry-errors.ts';
-import type { Stepper } from './step.ts';
 import { Supervision } from './supervision.ts';
 
 /** After a read of what is old, the next one comes so much later, and each further one after twice the time. */
@@ -54,9 +55,10 @@ export class Activation {
   readonly definition: ActorDefinition;
   /** Monotonic time of the last message. */
   usedAt: number;
+  span: Span | undefined;
   /** Effects that have not come to an end. */
   private underWay = 0;
-  private readonly stepper: Stepper;
+  private readonly kind: ActorKind;
   private readonly host: ActivationHost;
   private readonly mailbox: Mailbox;
   private readonly supervision: Supervision;
@@ -67,21 +69,15 @@ export class Activation {
   private wasLoaded = false;
   private closed = false;
 
-  constructor(
-    id: ActorId,
-    definition: ActorDefinition,
-    stepper: Stepper,
-    limits: ActorLimits,
-    host: ActivationHost,
-  ) {
+  constructor(id: ActorId, kind: ActorKind, host: ActivationHost) {
     this.id = id;
     this.key = keyOf(id);
-    this.definition = definition;
-    this.stepper = stepper;
+    this.definition = kind.definition;
+    this.kind = kind;
     this.host = host;
-    this.held = new HeldRecord(id, this.key, definition, host);
-    this.mailbox = new Mailbox(limits.mailbox);
-    this.supervision = new Supervision(limits);
+    this.held = new HeldRecord(id, this.key, kind.definition, host);
+    this.mailbox = new Mailbox(kind.limits.mailbox);
+    this.supervision = new Supervision(kind.limits);
     this.usedAt = host.world.clock.monotonic();
   }
 
@@ -134,9 +130,12 @@ export class Activation {
   private async work(): Promise<void> {
     this.working = true;
     for (let mail = this.mailbox.shift(); mail; mail = this.mailbox.shift()) {
+      this.kind.counts.messages += 1;
+      this.span = messageSpan(this.host.world, this.id, mail);
       try {
         await this.process(mail);
       } catch (error) {
+        this.span?.fail(error);
         if (!(error instanceof TroupeError)) {
           this.held.forget();
           const fault = tellable(this.definition, error);
@@ -145,6 +144,7 @@ export class Activation {
         }
         mail.answer({ ok: false, error: asTroupeError(error) });
       }
+      this.span?.end();
       this.held.forgetOld();
     }
     this.working = false;
@@ -200,6 +200,7 @@ export class Activation {
         // One that is gone when it is read again was deleted by this request, or by another at that moment.
         if (mail.event.type === 'object.delete' && hasCode(error, 'UNSURE')) removing = decision;
         isUnsure ||= hasCode(error, 'UNSURE');
+        if (hasCode(error, 'STALE_REVISION')) this.kind.counts.conflicts += 1;
         const again = hasCode(error, 'STALE_REVISION', 'UNSURE');
         if (!again) throw error;
         if (attempt >= this.host.limits.commitAttempts) throw unstored(this.key, error, isUnsure);
@@ -230,8 +231,8 @@ export class Activation {
   /** `outcome`: for a write verb, what admission made of it. */
   private decide(mail: Mail, outcome?: VerbOutcome): Decision {
     const { bus, clock } = this.host.world;
-    const { id, definition, stepper, held } = this;
-    const context = { id, definition, stepper, nowMs: clock.now() };
+    const { id, definition, kind, held } = this;
+    const context = { id, definition, stepper: kind.stepper, nowMs: clock.now() };
     const decision = outcome ? decideVerb(outcome, mail, held.now, context) : decide(mail, held.now, context);
     if (decision.object && mail.event.type !== 'object.delete') {
       checkObjectSize(id, this.held.now?.record.object, decision.object, bus.maxPayloadBytes);
@@ -262,13 +263,15 @@ export class Activation {
     if (this.closed || !this.host.owns(this.id)) throw moved(this.key);
     return decision.remove
       ? this.held.remove(decision.record?.actor.user)
-      : this.held.store(withFacts(decision.record!, decision, this.host.view));
+      : this.held.store(withTrace(withFacts(decision.record!, decision, this.host.view), this.span));
   }
 
   private follow(mail: Mail, decision: Decision, revision: number): void {
     const record = decision.record!;
     this.held.follow(decision.remove ? undefined : record, revision);
     if (decision.remove) this.fences.clear();
+    this.kind.counts.commits += 1;
+    this.span?.set(commitAttributes(this.held.now?.record, revision));
     this.host.committed(this, this.held.now?.record, revision);
     if (decision.afterCommit) for (const listener of decision.afterCommit) listener(revision);
     this.answer(mail, decision, revision);
@@ -305,17 +308,12 @@ export class Activation {
   private answerCommitted(mail: Mail, replyWasLost: boolean): void {
     const { record, revision } = this.held.now!;
     if (replyWasLost) this.resumeEffects(record, revision);
-    const result = mail.event.type === 'object.create' ? 'created' : 'configured';
-    const value =
-      this.definition.isHosted || mail.event.type.startsWith('object.')
-        ? presentRecord(record, revision)
-        : (this.definition.answer?.(mail.event, record, record.actor.context) ?? { accepted: true });
-    mail.answer({ ok: true, value, headers: { [HEADER.result]: result } });
+    mail.answer(storedAnswer(this.definition, mail, record, revision));
   }
 
   private resumeEffects(record: ActorRecord, revision: number): void {
     if (record.actor.settled || record.actor.quarantine) return;
-    this.perform(this.stepper.resume(stateOf(record)).effects, { record, revision }, true);
+    this.perform(this.kind.stepper.resume(stateOf(record)).effects, { record, revision }, true);
   }
 
   /** Returns true when the message is to be tried again. */
@@ -332,6 +330,8 @@ export class Activation {
     this.supervision.forgive();
     const fault = new TroupeError('QUARANTINED', `${mail.event.type}: ${error.message}`, { cause: error });
     if (this.held.now) await this.quarantine(mail, error);
+    this.span?.fail(fault);
+    this.kind.counts.deadLetters += 1;
     this.host.dead(this.id, mail, fault);
     mail.answer({ ok: false, error: fault });
     return false;
@@ -343,6 +343,7 @@ export class Activation {
     const written = await this.held.store(record);
     this.held.follow(record, written);
     this.host.committed(this, record, written);
+    this.kind.counts.quarantines += 1;
     this.host.quarantined(this, record, mail, error);
   }
 }

@@ -1,10 +1,12 @@
 // Which requests have been carried out already: those in the record, and those on objects of this name that have been
 // deleted, as far back as the bucket keeps what was stored of them. Without it a request that comes again would undo a
 // later one, or make anew what was deleted, whichever host it comes to.
+import { HEADER } from '../../../messaging/envelope.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { type ActorRecord, decodeRecord } from '../store/record.ts';
-import type { Mail } from './mailbox.ts';
+import type { ActorDefinition } from '../registry/definition.ts';
+import { type ActorRecord, decodeRecord, presentRecord } from '../store/record.ts';
+import type { Answer, Mail } from './mailbox.ts';
 
 /** Events that make an object where there is none. */
 const CREATIONS: ReadonlySet<string> = new Set(['object.create', 'object.apply']);
@@ -12,6 +14,21 @@ const CREATIONS: ReadonlySet<string> = new Set(['object.create', 'object.apply']
 /** True when the message is part of the record. */
 export function isPartOf({ actor: { applied, requests = [] } }: ActorRecord, { id }: Mail): boolean {
   return applied === id || requests.includes(id);
+}
+
+/** The reply to a message that is part of the record. */
+export function storedAnswer(
+  definition: ActorDefinition,
+  { event }: Mail,
+  record: ActorRecord,
+  revision: number,
+): Answer {
+  const result = event.type === 'object.create' ? 'created' : 'configured';
+  const value =
+    definition.isHosted || event.type.startsWith('object.')
+      ? presentRecord(record, revision)
+      : (definition.answer?.(event, record, record.actor.context) ?? { accepted: true });
+  return { ok: true, value, headers: { [HEADER.result]: result } };
 }
 
 /** For a key whose object was deleted. Throws CONFLICT when the message would make anew what it has made before. */

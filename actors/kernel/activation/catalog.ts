@@ -5,17 +5,12 @@ import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import type { Clock, Timer } from '../../../messaging/ports.ts';
 import { isCustomPlural } from '../../../schemas/custom/custom-kind.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { type ActorDefinition, type ActorLimits, DEFAULT_LIMITS } from '../registry/definition.ts';
+import { type ActorDefinition, DEFAULT_LIMITS } from '../registry/definition.ts';
 import type { Registry } from '../registry/registry.ts';
+import { ActorCounts } from '../telemetry/actor-counts.ts';
 import { Activation } from './activation.ts';
-import type { ActivationHost } from './activation-host.ts';
+import type { ActivationHost, ActorKind } from './activation-host.ts';
 import { Stepper } from './step.ts';
-
-interface Entry {
-  readonly definition: ActorDefinition;
-  readonly stepper: Stepper;
-  readonly limits: ActorLimits;
-}
 
 /** Idle activations are looked for this often. */
 const SWEEP_MS = 15_000;
@@ -25,7 +20,7 @@ const MAX_RESTING = 1_000;
 export class Catalog {
   private readonly host: ActivationHost;
   private readonly clock: Clock;
-  private readonly kinds = new Map<string, Entry>();
+  private readonly kinds = new Map<string, ActorKind>();
   private readonly activations = new Map<string, Activation>();
   /** The same by shard, so that giving up all shards looks at each activation once. */
   private readonly byShard = new Map<number, Set<Activation>>();
@@ -54,11 +49,20 @@ export class Catalog {
       definition,
       stepper: new Stepper(definition.machine, definition.checkStep),
       limits,
+      counts: this.kinds.get(definition.kind.plural)?.counts ?? new ActorCounts(),
     });
   }
 
   get size(): number {
     return this.activations.size;
+  }
+
+  get all(): Iterable<Activation> {
+    return this.activations.values();
+  }
+
+  get counts(): (readonly [string, ActorCounts])[] {
+    return [...this.kinds].map(([plural, { counts }]) => [plural, counts]);
   }
 
   definition(plural: string): ActorDefinition | undefined {
@@ -81,7 +85,7 @@ export class Catalog {
       throw new TroupeError(isCustomPlural(id.plural) ? 'UNAVAILABLE' : 'UNSUPPORTED', message);
     }
     if (this.activations.size >= this.trimAtSize) this.trim();
-    const activation = new Activation(id, kind.definition, kind.stepper, kind.limits, this.host);
+    const activation = new Activation(id, kind, this.host);
     this.activations.set(key, activation);
     this.shardmates(activation).add(activation);
     this.sweeper ??= this.clock.after(SWEEP_MS, () => this.sweep());

@@ -27,6 +27,7 @@ export function mailOf(
     from: senderOf(headers),
     user: userOf(headers),
     fence: numberOf(headers[HEADER.fence]),
+    traceparent: headers[HEADER.traceparent],
     untilMs: timeoutMs === undefined ? undefined : monotonicMs + timeoutMs,
     options: optionsOf(headers),
     sizeBytes: message.data.length,

@@ -18,6 +18,7 @@ export interface Mail {
   readonly user?: UserInfo;
   /** The sender's revision; one lower than seen from this sender is refused. */
   readonly fence?: number;
+  readonly traceparent?: string;
   /** The object it is about, of all that have had this name; for any when left out. */
   readonly uid?: string;
   /** When nobody waits for the answer any more, by this host's monotonic clock. */

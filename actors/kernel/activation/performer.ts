@@ -6,6 +6,7 @@ import { asTroupeError, encode, statusOf } from '../../../messaging/envelope.ts'
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
+import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { epochOf } from '../api/node-rules.ts';
@@ -17,6 +18,7 @@ import type { Asking } from '../sharding/asking.ts';
 import type { Router } from '../sharding/router.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
+import { effectSpan } from '../telemetry/actor-spans.ts';
 import type { ActivationHost, ActiveActor } from './activation-host.ts';
 import { CHILD_QUARANTINED, EFFECT_FAILED } from './decide.ts';
 import type { Mail } from './mailbox.ts';
@@ -34,7 +36,7 @@ export interface PerformerOptions {
   /** Aborted when the host stops. */
   readonly signal: AbortSignal;
   /** Hands what an effect came to back to the actor of that uid. */
-  readonly deliver: (id: ActorId, event: AnyEventObject, uid: string | undefined) => void;
+  readonly deliver: (id: ActorId, event: AnyEventObject, uid?: string, traceparent?: string) => void;
   /** False when this host may not act for the actor any more. */
   readonly owns: (id: ActorId) => boolean;
   readonly registry: Registry;
@@ -74,21 +76,25 @@ export class Performer {
     }
     const end = activation.begin();
     const { uid } = record.object.metadata;
-    const scope = this.scope(activation, record, revision);
+    const span =
+      activation.span && effectSpan(this.options.world, activation.id, effect.type, activation.span);
+    const scope = this.scope(activation, record, revision, span?.traceparent);
     // What it came to is in the mailbox before it counts as ended.
-    return this.run(activation, effect, uid, () => perform(effect.params, scope)).finally(end);
+    return this.run(activation, effect, uid, span, () => perform(effect.params, scope)).finally(end);
   }
 
   private async run(
     activation: ActiveActor,
     effect: Effect,
     uid: string | undefined,
+    span: Span | undefined,
     perform: () => Promise<AnyEventObject | undefined>,
   ): Promise<void> {
     let event: AnyEventObject | undefined;
     try {
       event = await perform();
     } catch (error) {
+      span?.fail(error);
       const { code, message } = asTroupeError(error);
       event = { type: EFFECT_FAILED, effect: effect.type, code, message };
       this.options.world.trace.log('warn', 'effect failed', {
@@ -98,12 +104,19 @@ export class Performer {
         message,
       });
     }
-    if (event && !this.options.signal.aborted) this.options.deliver(activation.id, event, uid);
+    span?.end();
+    if (event && !this.options.signal.aborted)
+      this.options.deliver(activation.id, event, uid, span?.traceparent);
   }
 
-  private scope(activation: ActiveActor, record: ActorRecord, fence: number): EffectScope {
+  private scope(
+    activation: ActiveActor,
+    record: ActorRecord,
+    fence: number,
+    traceparent?: string,
+  ): EffectScope {
     const { id, key } = activation;
-    const sender = { from: key, fence, mayAsk: () => this.options.owns(id) };
+    const sender = { from: key, fence, traceparent, mayAsk: () => this.options.owns(id) };
     const { object } = record;
     return {
       signal: this.options.signal,

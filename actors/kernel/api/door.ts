@@ -14,6 +14,7 @@ import {
 } from '../../../messaging/envelope.ts';
 import type { Bucket, Headers, Message, Subscription } from '../../../messaging/ports.ts';
 import { type ApiAddress, parseApi } from '../../../messaging/subjects.ts';
+import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { userOf } from '../../../messaging/user-header.ts';
 import { checkedOptions } from '../../../messaging/verb-options.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
@@ -32,6 +33,7 @@ import { isPastRead, PastReads } from '../history/past-reads.ts';
 import type { Inspector } from '../inspect/inspector.ts';
 import type { VerbHost } from '../registry/definition.ts';
 import { discover, servedKind, unknownKind } from '../registry/discovery.ts';
+import { ApiTelemetry } from '../telemetry/api-telemetry.ts';
 import { criteriaOf } from './listing.ts';
 import type { NodeRules } from './node-rules.ts';
 import { Reads, type Reply } from './reads.ts';
@@ -60,6 +62,8 @@ const MANY = new Set(['list', 'watch', 'usage', 'inspect']);
 const SMALL_REQUEST_BYTES = 16 * 1024;
 
 export class Door {
+  readonly telemetry: ApiTelemetry;
+  private readonly verbs: readonly string[];
   private readonly options: DoorOptions;
   /** Verbs that only some kinds have. */
   private readonly own: ReadonlySet<string>;
@@ -76,11 +80,12 @@ export class Door {
     this.reads = new Reads(options.host, options.events);
     this.past = new PastReads(options.host);
     this.own = new Set(options.host.registry.all.flatMap(({ verbs = {} }) => Object.keys(verbs)));
+    this.verbs = [...VERBS, ...READS, ...STREAMS, ...this.own, ...EVENT_VERBS];
+    this.telemetry = new ApiTelemetry(options.host, this.verbs);
   }
 
   async open(): Promise<void> {
     const { host } = this.options;
-    const verbs = [...VERBS, ...READS, ...STREAMS, ...this.own, ...EVENT_VERBS];
     this.service = await host.world.bus.serve(
       {
         name: `troupe-${host.cluster}`,
@@ -88,7 +93,7 @@ export class Door {
         description: `The API of Troupe cluster ${host.cluster}`,
         metadata: { cluster: host.cluster, host: host.name },
         endpoints: [
-          ...verbs.map((verb) => ({
+          ...this.verbs.map((verb) => ({
             name: verb,
             subject: host.subjects.apiVerb(verb),
             metadata: { form: host.subjects.apiVerb(verb).replace('*.*.*', '<plural>.<namespace>.<name>') },
@@ -118,6 +123,7 @@ export class Door {
     if (this.requestBytes + bytes > limit) {
       const text = `the host is working on ${this.requestBytes} bytes of requests; try again later`;
       this.refuse(message, new TroupeError('TOO_MANY_REQUESTS', text, { details: { retryAfterSeconds: 1 } }));
+      this.telemetry.requests.count('other', '', 429, undefined);
       return;
     }
     this.requestBytes += bytes;
@@ -129,18 +135,24 @@ export class Door {
   }
 
   private async receive(message: Message): Promise<void> {
+    const startedAt = this.options.host.world.clock.monotonic();
+    let address: ApiAddress | undefined;
+    let span: Span | undefined;
+    let fault: TroupeError | undefined;
     try {
-      const address = parseApi(message.subject);
-      const reply = await this.answer(address, withJsonBody(message));
+      address = parseApi(message.subject);
+      span = this.telemetry.span(address, message);
+      const reply = await this.answer(address, withJsonBody(message), span?.traceparent);
       if (reply) message.respond(encode(reply.value), reply.headers);
     } catch (error) {
-      const fault = asTroupeError(error);
+      fault = asTroupeError(error);
       if (fault.code === 'INTERNAL') {
         const fields = { subject: message.subject, message: fault.message };
         this.options.host.world.trace.log('error', 'request failed', fields);
       }
       this.refuse(message, fault);
     }
+    this.telemetry.finished(address, startedAt, fault, span);
   }
 
   /** Never throws: nobody stands behind it who could hear. */
@@ -154,7 +166,11 @@ export class Door {
     }
   }
 
-  private async answer(given: ApiAddress, message: Message): Promise<Reply | undefined> {
+  private async answer(
+    given: ApiAddress,
+    message: Message,
+    traceparent?: string,
+  ): Promise<Reply | undefined> {
     const { host } = this.options;
     // The view may not show a new CustomResourceDefinition yet.
     if (!servedKind(host.registry, given.plural)) await this.reads.caughtUp(definitionKind, 0);
@@ -214,8 +230,16 @@ export class Door {
       case 'usage':
         return usageReply(this.options.host, kind, address, options);
       default:
-        if (this.own.has(address.verb)) return this.performOwn(address, message, options, user);
-        await write(host, { kind, address, message, options, user, events: this.options.events });
+        if (this.own.has(address.verb)) return this.performOwn(address, message, options, user, traceparent);
+        await write(host, {
+          kind,
+          address,
+          message,
+          options,
+          user,
+          traceparent,
+          events: this.options.events,
+        });
         return undefined;
     }
   }
@@ -269,6 +293,7 @@ export class Door {
     message: Message,
     options: Options,
     user?: UserInfo,
+    traceparent?: string,
   ): Promise<Reply> {
     const { host } = this.options;
     const perform = host.registry.get(id.plural)?.verbs?.[verb];
@@ -279,7 +304,12 @@ export class Door {
     const warn = (text: string) => void warnings.push(text);
     const read = () => perform(id, undefined, host, {});
     const admitted = await admitAction({ verb, ...id }, { body, options, user, warn, read }, host);
-    const value = await perform(id, admitted, host, { id: idOf(message.headers), options, user });
+    const value = await perform(id, admitted, host, {
+      id: idOf(message.headers),
+      options,
+      user,
+      traceparent,
+    });
     return { value, headers: headersOf({ warnings }) };
   }
 

@@ -37,11 +37,12 @@ interface WriteRequest {
   readonly events: Bucket;
   readonly options: Options;
   readonly user: UserInfo | undefined;
+  readonly traceparent: string | undefined;
 }
 
 export async function write(
   host: VerbHost & ActivationHost,
-  { events, kind: addressed, address, message, options, user }: WriteRequest,
+  { events, kind: addressed, address, message, options, user, traceparent }: WriteRequest,
 ): Promise<void> {
   const definition = address.plural === 'events' ? eventDefinition : host.registry.get(address.plural);
   if (!definition) {
@@ -79,6 +80,7 @@ export async function write(
     from: address.node === undefined ? 'api' : `node/${address.node}`,
     id,
     user,
+    traceparent,
     options: { ...options, ...deletion, ...custom },
     withinMs: patienceOf(host, message),
   };

@@ -14,6 +14,7 @@ import type { Registry } from '../registry/registry.ts';
 import type { Router } from '../sharding/router.ts';
 import type { View } from '../store/view.ts';
 import type { Change, ViewEntry } from '../store/view-entry.ts';
+import { ReconcileTraces } from '../telemetry/reconcile-traces.ts';
 import { RECONCILE, type Reconciled, type SharedRule } from './observation.ts';
 import { POSTPONE_MS } from './reconciler.ts';
 import { ownerRelation, type Relation, watchRelation } from './relations.ts';
@@ -44,6 +45,7 @@ export class Dispatcher {
   /** Undoes the registration of each kind. */
   private readonly registered = new Map<string, readonly (() => unknown)[]>();
   private stopShared: (() => void) | undefined;
+  private traces: ReconcileTraces | undefined;
 
   constructor(host: DispatcherHost) {
     this.host = host;
@@ -53,7 +55,8 @@ export class Dispatcher {
   }
 
   start(): void {
-    const { view, registry } = this.host;
+    const { view, registry, world } = this.host;
+    this.traces = world.tracer && new ReconcileTraces(world.tracer, view);
     this.stopShared = this.host.sharedRule?.source(this.host, (key) => this.notify(key));
     for (const { kind } of registry.all) this.register(kind.plural);
     registry.onChange((plural) => {
@@ -72,7 +75,13 @@ export class Dispatcher {
   /** Queues an actor, if it exists, is owned here and has something to observe. */
   enqueue(key: string, cause = key): void {
     const entry = this.host.view.get(key);
-    if (entry && !this.queue.has(key) && this.isWanted(entry)) this.queue.add(key, cause);
+    if (this.queue.has(key)) this.traces?.queued(key);
+    else if (entry && this.isWanted(entry)) this.add(key, cause);
+  }
+
+  private add(key: string, cause: string): void {
+    this.traces?.queued(key);
+    this.queue.add(key, cause);
   }
 
   private isWanted(entry: ViewEntry): boolean {
@@ -105,7 +114,7 @@ export class Dispatcher {
 
   /** A source may call while other read models are still taking the change in, so the filter runs later. */
   private notify(key: string): void {
-    if (this.host.keeps(idOfKey(key))) this.queue.add(key, key);
+    if (this.host.keeps(idOfKey(key))) this.add(key, key);
   }
 
   private unregister(plural: string): void {
@@ -121,7 +130,7 @@ export class Dispatcher {
     for (const [relation, plural] of this.relations.get(key.slice(0, key.indexOf('.'))) ?? []) {
       if (view.count(plural) === 0) continue;
       try {
-        for (const actor of this.concerned(relation, change)) this.queue.add(actor, key);
+        for (const actor of this.concerned(relation, change)) this.add(actor, key);
       } catch (error) {
         // The text of the error may quote the watched object, which can be a Secret.
         const fields = { kind: plural, key, error: error instanceof Error ? error.name : typeof error };
@@ -129,6 +138,7 @@ export class Dispatcher {
         for (const actor of view.all(plural)) this.enqueue(actor.key, key);
       }
     }
+    this.traces?.dispatched();
   }
 
   private concerned({ actorsOf, summary, isMapped }: Relation, { now, before }: Change): string[] {
@@ -148,11 +158,17 @@ export class Dispatcher {
     const entry = host.view.get(key);
     const isWanted = entry !== undefined && this.isWanted(entry);
     entry?.compact();
-    if (!isWanted) return undefined;
+    if (!isWanted) return void this.traces?.skipped(key);
     const id = idOfKey(key);
     if (!host.view.isWhole || !host.accepts(id)) return Promise.resolve({ requeueMs: POSTPONE_MS });
     const withinMs = backOff(failures, FIRST_TIMEOUT_MS, host.limits.tryMs);
-    const sender = { from: cause, withinMs, isPatient: true, mayAsk: () => host.accepts(id) };
+    if (!this.traces) return this.send(id, cause, withinMs);
+    return this.traces.reconcile(key, (traceparent) => this.send(id, cause, withinMs, traceparent));
+  }
+
+  private send(id: ActorId, cause: string, withinMs: number, traceparent?: string): Promise<Processed> {
+    const { host } = this;
+    const sender = { from: cause, withinMs, traceparent, isPatient: true, mayAsk: () => host.accepts(id) };
     return host.router.ask(id, { type: RECONCILE, cause }, sender).then(({ value }) => {
       const { requeueMs, read = 0 } = (value ?? {}) as Reconciled;
       return { requeueMs, pauseMs: Math.floor(read / READS_PER_PAUSE_MS) };

@@ -24,6 +24,7 @@ export interface Sender {
   readonly user?: UserInfo;
   readonly fence?: number;
   readonly id?: string;
+  readonly traceparent?: string;
   readonly options?: Readonly<Record<string, unknown>>;
   /** Which machine of a node's name is spoken to. */
   readonly epoch?: number;
@@ -72,6 +73,7 @@ export class Router {
     };
     if (sender.fence !== undefined) headers[HEADER.fence] = String(sender.fence);
     if (sender.epoch !== undefined) headers[HEADER.epoch] = String(sender.epoch);
+    if (sender.traceparent) headers[HEADER.traceparent] = sender.traceparent;
     if (sender.user) headers[HEADER.user] = userHeader(sender.user);
     if (sender.options) headers[HEADER.options] = JSON.stringify(sender.options);
     for (let attempt = 0; ; attempt += 1) {

@@ -34,6 +34,8 @@ export interface ActorState {
   readonly applied: string;
   /** The user whose API request led to this commit. */
   readonly user?: string;
+  /** The span of this commit, if it is part of a sampled trace. */
+  readonly traceparent?: string;
   /** Ids of the last API requests carried out, oldest first: one that comes again is not carried out again. */
   readonly requests?: readonly string[];
   /** The highest revision that each sender of fenced messages has spoken from. */

@@ -95,3 +95,10 @@ export const REQUIRED_OPTIONS =
   'world cluster node shards runtime files volumes storage capacity addresses'.split(
     ' ',
   ) as (keyof AgentOptions)[];
+
+export interface AgentPod {
+  readonly uid: string;
+  readonly namespace: string;
+  readonly name: string;
+  readonly phase: string;
+}

@@ -7,7 +7,7 @@ import type { Pod } from '../../../schemas/pod/kind.ts';
 import { backOff } from '../../kernel/limits.ts';
 import { MemoryCgroups } from '../drivers/runtime/memory-cgroups.ts';
 import { adoptAll, type Remembered, remembered } from './adoption.ts';
-import { type AgentOptions, REQUIRED_OPTIONS } from './agent-options.ts';
+import { type AgentOptions, type AgentPod, REQUIRED_OPTIONS } from './agent-options.ts';
 import { allocatableOf } from './allocatable.ts';
 import { announcer } from './announcing.ts';
 import { openDuties } from './duties.ts';
@@ -30,17 +30,11 @@ import type { NodeScope } from './scope.ts';
 import { FollowedServices } from './services/follow.ts';
 import { Attachments } from './storage/attachments.ts';
 import { Strays } from './strays.ts';
+import { AgentTelemetry } from './telemetry.ts';
 import { Traffic } from './traffic.ts';
 import { Wire } from './wire.ts';
 
-export type { AgentOptions } from './agent-options.ts';
-
-export interface AgentPod {
-  readonly uid: string;
-  readonly namespace: string;
-  readonly name: string;
-  readonly phase: string;
-}
+export type { AgentOptions, AgentPod } from './agent-options.ts';
 
 export interface Agent {
   readonly node: string;
@@ -84,6 +78,7 @@ class RunningAgent implements Agent {
   private readonly roster: Roster;
   private readonly registration: Registration;
   private readonly traffic: Traffic;
+  private readonly telemetry: AgentTelemetry;
   private readonly incarnation: string;
   private readonly closers: (() => void)[] = [];
   private readonly membership: Membership;
@@ -106,6 +101,8 @@ class RunningAgent implements Agent {
     const { signal } = this.ending;
     this.incarnation = world.random.uuid();
     this.wire = new Wire({ world, cluster, node, shards, limits });
+    this.telemetry = new AgentTelemetry(world, node, () => this.roster);
+    this.wire.onSend = (event) => this.telemetry.sending(event);
     const { bus, random } = world;
     this.references = new ClusterReferences({ wire: this.wire, bus, clock, random, limits });
     options.storage.readSecretsFrom(this.references);
@@ -121,7 +118,7 @@ class RunningAgent implements Agent {
       ...own,
       cluster,
       hostIP: addresses.find(({ type }) => type === 'InternalIP')?.address ?? '',
-      runtime: new RuntimeLink({ runtime, clock, limits, signal, onTrouble }),
+      runtime: new RuntimeLink({ runtime: this.telemetry.traced(runtime), clock, limits, signal, onTrouble }),
       volumes: options.volumes,
       storage: new Attachments({ ...own, machine: options.storage, wire: this.wire }),
       references: this.references,
@@ -269,6 +266,7 @@ class RunningAgent implements Agent {
       isOpen: () => this.membership.isOpen,
       epoch: () => this.wire.epoch,
       onTaken: () => this.membership.check(),
+      telemetry: this.telemetry,
       ...duties,
     };
     this.closers.push(() => this.listening?.unsubscribe());

@@ -3,6 +3,7 @@
 import { asTroupeError, decode, encode, HEADER, respondError } from '../../../messaging/envelope.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import { parseNodeVerb } from '../../../messaging/subjects.ts';
+import { respondMetrics } from '../../../messaging/telemetry/scrape.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { NodeUse } from '../../../schemas/usage.ts';
 import type { OfferAnswer } from '../protocol.ts';
@@ -10,6 +11,7 @@ import { readOffer, readRun, readStop } from './events.ts';
 import type { Roster } from './roster.ts';
 import type { StorageDesk } from './storage/desk.ts';
 import type { NodeStreams } from './streams/streams.ts';
+import type { AgentTelemetry } from './telemetry.ts';
 
 export interface InboxOptions {
   readonly node: string;
@@ -21,6 +23,7 @@ export interface InboxOptions {
   readonly streams: NodeStreams;
   readonly usage: () => Promise<NodeUse>;
   readonly storage: StorageDesk;
+  readonly telemetry: AgentTelemetry;
   /** Of this machine among those that have been the node. */
   readonly epoch: () => number | undefined;
   /** Another machine is the node by now. */
@@ -44,7 +47,10 @@ export function answer(options: InboxOptions, message: Message): void {
     return;
   }
   if (options.streams.answer(verb, message)) return;
-  perform(options, verb, message)
+  const { telemetry } = options;
+  if (verb === 'metrics') return void respondMetrics(message, async () => telemetry.families());
+  telemetry
+    .received(verb, message, perform(options, verb, message))
     .then((body) => message.respond(encode(body)))
     .catch((error: unknown) => respondError(message, asTroupeError(error)));
 }

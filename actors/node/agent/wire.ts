@@ -17,6 +17,8 @@ export class Wire {
   epoch: number | undefined;
   /** Another machine is the node by now. */
   onTaken: () => void = () => {};
+  /** Observes each event for an actor, and returns its traceparent. */
+  onSend: (event: object) => string | undefined = () => undefined;
   private readonly world: World;
   private readonly node: string;
   private readonly shards: number;
@@ -32,7 +34,9 @@ export class Wire {
 
   /** Tells an actor's mailbox; resolves to its answer. */
   tell(id: ActorId, event: object): Promise<unknown> {
-    return this.request(this.subjects.fromNode(this.node).mail(shardOf(id, this.shards), id), event);
+    const subject = this.subjects.fromNode(this.node).mail(shardOf(id, this.shards), id);
+    const traceparent = this.onSend(event);
+    return this.request(subject, event, traceparent ? { [HEADER.traceparent]: traceparent } : undefined);
   }
 
   /** Asks the public API: one host and then another, since the first may stand still. */

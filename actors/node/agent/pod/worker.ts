@@ -97,6 +97,10 @@ export class PodWorker implements UnitsHome {
     return this.cell.state;
   }
 
+  get reportedPhase(): string | undefined {
+    return this.before?.phase;
+  }
+
   get isGone(): boolean {
     return this.state.value === 'gone';
   }

@@ -1,0 +1,120 @@
+// Counts and traces the gateway's requests, and routes the paths that serve metrics.
+import { Client } from '../messaging/client/index.ts';
+import { HEADER } from '../messaging/envelope.ts';
+import { METRICS_TYPE, RequestMetrics, render, single } from '../messaging/telemetry/metrics.ts';
+import { discoverHosts, scrape } from '../messaging/telemetry/scrape.ts';
+import { isTraceparent, NOT_SAMPLED, type Span, type Tracer } from '../messaging/telemetry/tracer.ts';
+import { TroupeError } from '../schemas/errors.ts';
+import { BUILT_IN } from '../schemas/kinds.ts';
+import type { Answer } from './answers.ts';
+import { attributesOf } from './attributes.ts';
+import type { Words } from './objects/target.ts';
+import { type Asked, partsOf } from './request.ts';
+import type { IncomingMessage, ServerResponse } from './server.ts';
+
+const READS = ['get', 'list', 'watch'];
+const WRITES = ['create', 'update', 'patch', 'delete', 'deletecollection'];
+/** The client closed the connection before the response. */
+const CLOSED = 499;
+
+interface Target {
+  readonly verb: string;
+  readonly resource: string;
+  readonly isStream: boolean;
+}
+
+export class GatewayTelemetry {
+  private readonly client: Client;
+  private readonly tracer: Tracer | undefined;
+  private readonly requests = new RequestMetrics();
+  private inFlight = 0;
+
+  constructor(client: Client, tracer: Tracer | undefined) {
+    this.client = client;
+    this.tracer = tracer;
+  }
+
+  /** `serve` must not reject. It receives the client that carries the request's trace. */
+  async observe(
+    request: IncomingMessage,
+    response: ServerResponse,
+    serve: (client: Client) => Promise<void>,
+  ): Promise<void> {
+    const { clock } = this.client;
+    const startedAt = clock.monotonic();
+    const { span, client } = this.trace(request);
+    this.inFlight += 1;
+    await serve(client ?? this.client);
+    this.inFlight -= 1;
+    const code = response.headersSent ? response.statusCode : CLOSED;
+    const { verb, resource, isStream } = targetOf(request, code);
+    this.requests.count(verb, resource, code, isStream ? undefined : clock.monotonic() - startedAt);
+    span?.set({ 'http.response.status_code': code });
+    if (code >= 500) span?.fail(undefined);
+    span?.end();
+    await client?.close();
+  }
+
+  /** GET routes by path. */
+  routes(): Record<string, (asked: Asked, words: Words) => Promise<Answer>> {
+    const { requester } = this.client.door;
+    const metrics = (text: string) => ({ text, type: METRICS_TYPE });
+    const inFlight = () =>
+      single('gauge', 'gateway_requests_in_flight', 'Open HTTPS requests, with watches.', this.inFlight);
+    return {
+      '/metrics': async () =>
+        metrics(await render([...this.requests.families('gateway', 'the HTTPS API'), inFlight()])),
+      // The format of Prometheus' HTTP service discovery.
+      '/metrics/hosts': async ({ headers }) => ({
+        value: (await discoverHosts(requester)).map((name) => ({
+          targets: [headers.host],
+          labels: { instance: name, __metrics_path__: `/metrics/hosts/${name}`, __scheme__: 'https' },
+        })),
+      }),
+      '/metrics/hosts/:name': async (_asked, { name }) => metrics(await scrape(requester, 'host', name!)),
+      '/api/v1/nodes/:name/proxy/*': async ({ client }, { name, '*': path }) => {
+        if (path !== 'metrics')
+          throw new TroupeError('NOT_FOUND', 'the proxy subresource of a node serves only /metrics');
+        await client.get('nodes', name!);
+        return metrics(await scrape(requester, 'node', name!));
+      },
+    };
+  }
+
+  private trace(request: IncomingMessage): { span?: Span; client?: Client } {
+    if (!this.tracer) return {};
+    const given = request.headers[HEADER.traceparent];
+    const parent = isTraceparent(given) ? given : undefined;
+    const { verb, resource, isStream } = targetOf(request, 0);
+    if (isStream || (!parent && !WRITES.includes(verb))) return {};
+    const attributes = { 'http.request.method': request.method, 'url.path': partsOf(request).path };
+    const span = this.tracer.start(`gateway ${verb} ${resource}`.trim(), {
+      parent,
+      kind: 'server',
+      attributes,
+    });
+    const { door, cluster, kinds } = this.client;
+    const client = new Client({
+      ...door.requester,
+      cluster,
+      traceparent: () => span?.traceparent ?? NOT_SAMPLED,
+    });
+    return { span, client: Object.assign(client, { kinds }) };
+  }
+}
+
+/** Anyone can send any path, so a resource is named only if it is built in or the request succeeded. */
+function targetOf(request: IncomingMessage, code: number): Target {
+  const { path, query } = partsOf(request);
+  try {
+    const target = attributesOf(request.method ?? 'GET', path, query);
+    const { resource = '', subresource } = target;
+    const isNamed =
+      (code >= 200 && code < 300) || (code !== 401 && BUILT_IN.find(resource)?.plural === resource);
+    const verb = [...READS, ...WRITES].includes(target.verb) ? target.verb : 'other';
+    const isStream = verb === 'watch' || subresource === 'log' || subresource === 'proxy';
+    return { verb, resource: isNamed ? resource : '', isStream };
+  } catch {
+    return { verb: 'other', resource: '', isStream: false };
+  }
+}
