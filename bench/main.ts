@@ -19,6 +19,7 @@ import { growth, hostScaling } from './scaling.ts';
 import { serviceRequests, serviceRules } from './service-rules.ts';
 import { simKernel, simSample } from './simulation.ts';
 import { soak } from './soak.ts';
+import { telemetryCost } from './telemetry.ts';
 import { versusKubernetes } from './versus/index.ts';
 import { volumeWrites } from './volume-writes.ts';
 import { volumesRunning } from './volumes.ts';
@@ -52,6 +53,7 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'join-time': joinTime,
   'host-memory-10k': hostMemory,
   soak,
+  telemetry: telemetryCost,
   'sim-kernel': simKernel,
   'sim-sample': simSample,
   'failover-host': failoverHost,

@@ -1,0 +1,282 @@
+// The monitoring guide on a detached cluster with containerd, a joined host and a joined node. Debian's Prometheus
+// scrapes it, and an OTLP endpoint on loopback receives its traces.
+import { execFile, execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { parse } from 'yaml';
+import { machineFacts } from '../../actors/node/agent/real-machine.ts';
+import { placeOf } from '../../daemon/place.ts';
+import { encode } from '../../messaging/envelope.ts';
+import { startCollector } from '../support/collector.ts';
+import { kubectl } from '../support/kubectl.ts';
+import { kubectlFor } from '../support/kubectl-run.ts';
+import { leftovers, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
+import { ancestry, stages, webDeployment } from '../support/telemetry.ts';
+
+const run = promisify(execFile);
+const JOINED = { host: 'h2', node: 'n2' };
+const PASSWORD = 'hunter2-hunter2';
+
+let cluster: RealCluster;
+let collector: Awaited<ReturnType<typeof startCollector>>;
+let work: string;
+const joinWarnings: string[] = [];
+const { output } = kubectlFor(() => cluster);
+
+beforeAll(async () => {
+  work = await mkdtemp('/tmp/troupe-monitoring-');
+  collector = await startCollector();
+  const env = {
+    OTEL_EXPORTER_OTLP_ENDPOINT: collector.url,
+    OTEL_EXPORTER_OTLP_HEADERS: 'authorization=Bearer%20spec',
+    OTEL_RESOURCE_ATTRIBUTES: 'deployment.environment.name=spec',
+    OTEL_BSP_SCHEDULE_DELAY: '100',
+  };
+  const flags = ['--listen', (await machineFacts()).address];
+  cluster = await startRealCluster({ runtime: 'containerd', flags, env });
+  for (const [role, name] of Object.entries(JOINED)) {
+    const made = await cluster.troupe(
+      'token',
+      'create',
+      '--role',
+      role,
+      '--directory',
+      cluster.directory,
+      '-o',
+      'json',
+    );
+    const own = {
+      TROUPE_TOKEN: JSON.parse(made.stdout).token,
+      OTEL_EXPORTER_OTLP_PROTOCOL: 'http/json',
+      OTEL_LOGS_EXPORTER: 'otlp',
+    };
+    const words = [
+      role,
+      'join',
+      '--name',
+      name,
+      '--directory',
+      join(work, name),
+      ...(role === 'node' ? ['--runtime', 'simulated'] : []),
+    ];
+    const { code, stderr } = await troupe(words, () => {}, { ...env, ...own });
+    if (code !== 0) throw new Error(stderr);
+    joinWarnings.push(stderr);
+  }
+}, 180_000);
+
+afterAll(async () => {
+  const left: string[] = [];
+  for (const name of Object.values(JOINED)) {
+    await troupe(['down', '--directory', join(work, name)]);
+    left.push(...(await leftovers(join(work, name))));
+  }
+  left.push(...((await cluster?.remove()) ?? []));
+  collector.stop();
+  await rm(work, { recursive: true });
+  expect(left).toEqual([]);
+}, 120_000);
+
+/** A Deployment whose pod serves one metric. */
+function shop(name: string, node: string) {
+  const command = [
+    'sh',
+    '-c',
+    'mkdir /www; echo "shop_orders 42" > /www/metrics; exec httpd -f -p 9100 -h /www',
+  ];
+  const ports = [{ name: node === 'n1' ? 'metrics' : 'other', containerPort: 9100 }];
+  const deployment = webDeployment(name, 1, {
+    image: 'busybox',
+    command,
+    ports,
+    env: [{ name: 'PASSWORD', value: PASSWORD }],
+  });
+  Object.assign(deployment.spec.template.spec, { nodeSelector: { 'kubernetes.io/hostname': node } });
+  return deployment;
+}
+
+/** The spans from the root to the start of this Deployment's container, once every process has exported its part. */
+function chainOf(name: string, root: string) {
+  return until(`the trace of ${name}`, () => {
+    const { spans } = collector;
+    const start = spans.find(
+      (span) =>
+        span.name === 'cri StartContainer' && String(span.attributes['k8s.pod.name']).startsWith(name),
+    );
+    const chain = start && ancestry(spans, start);
+    return chain?.[0]?.name === root ? chain : undefined;
+  });
+}
+
+test('one trace follows kubectl apply through Deployment, ReplicaSet and Pod to containerd', async () => {
+  const secret = {
+    apiVersion: 'v1',
+    kind: 'Secret',
+    metadata: { name: 'db' },
+    stringData: { password: PASSWORD },
+  };
+  await output('apply -f -', JSON.stringify(secret));
+  await output('apply -f -', JSON.stringify(shop('shop', 'n1')));
+  const chain = await chainOf('shop', 'gateway create deployments');
+  expect(stages(chain)).toMatch(
+    /^gateway api deployments replicasets( deployments| replicasets)* pods node cri$/,
+  );
+  expect(chain[0]).toMatchObject({
+    parentId: undefined,
+    attributes: { 'service.name': 'troupe-host', 'deployment.environment.name': 'spec' },
+  });
+  expect(chain.at(-1)!.attributes).toMatchObject({ 'service.name': 'troupe-node', 'k8s.node.name': 'n1' });
+  const calls = collector.spans.filter(
+    ({ traceId, name }) => traceId === chain[0]!.traceId && name.startsWith('cri '),
+  );
+  expect(calls.map(({ name }) => name.slice(4))).toEqual([
+    'RunPodSandbox',
+    'PullImage',
+    'CreateContainer',
+    'StartContainer',
+  ]);
+
+  expect(collector.spans.map(({ name }) => name)).toContain('secrets object.create');
+  const sent = Buffer.concat(collector.requests.map(({ body }) => body));
+  expect([sent.includes(PASSWORD), sent.includes(btoa(PASSWORD))]).toEqual([false, false]);
+});
+
+test("troupe apply and a NATS request continue the caller's trace to a joined node", async () => {
+  const [cli, nats] = ['a'.repeat(32), 'b'.repeat(32)];
+  const parent = (traceId: string) => `00-${traceId}-00f067aa0ba902b7-01`;
+  await writeFile(join(work, 'cli.json'), JSON.stringify(shop('cli', 'n2')));
+  const words = ['--context-file', placeOf(cluster.directory).context, 'apply', '-f', join(work, 'cli.json')];
+  expect(await troupe(words, () => {}, { TRACEPARENT: parent(cli) })).toMatchObject({ code: 0 });
+  const options = { timeoutMs: 30_000, headers: { traceparent: parent(nats) } };
+  await cluster.nats.bus.request(
+    'troupe.spec.api.apply.deployments.default.nats',
+    encode(shop('nats', 'n2')),
+    options,
+  );
+  for (const [name, traceId] of Object.entries({ cli, nats })) {
+    const chain = await chainOf(name, 'api apply deployments');
+    expect(chain[0]).toMatchObject({ traceId, parentId: '00f067aa0ba902b7' });
+    expect(chain.at(-1)!.attributes).toMatchObject({ 'service.instance.id': 'n2' });
+  }
+  const forms = new Set(
+    collector.requests.map(({ path, type, authorization }) => `${path} ${type} ${authorization}`),
+  );
+  expect([...forms].sort()).toEqual([
+    '/v1/traces application/json Bearer spec',
+    '/v1/traces application/x-protobuf Bearer spec',
+  ]);
+});
+
+test("an unsupported setting is reported by the command and in the detached process's log", async () => {
+  const warning = 'OTEL_LOGS_EXPORTER is not supported and has no effect';
+  expect(joinWarnings).toEqual(Array(2).fill(expect.stringContaining(`WARNING: ${warning}`)));
+  expect(await readFile(placeOf(join(work, 'n2')).log('node'), 'utf8')).toContain(warning);
+  const { stderr } = await troupe(['up', '--detach', '--directory', cluster.directory], () => {}, {
+    OTEL_TRACES_EXPORTER: 'zipkin',
+  });
+  expect(stderr).toContain('WARNING: tracing is off: OTEL_TRACES_EXPORTER="zipkin" is not supported');
+});
+
+test.each([
+  '/metrics',
+  '/metrics/hosts/n1-host',
+  '/metrics/hosts/h2',
+  '/api/v1/nodes/n1/proxy/metrics',
+  '/api/v1/nodes/n2/proxy/metrics',
+])('%s passes promtool check metrics', async (path) => {
+  const input = await output(`get --raw ${path}`);
+  const samples = input.split('\n').filter((line) => line !== '' && !line.startsWith('#'));
+  expect(samples.length).toBeGreaterThan(10);
+  expect(samples.filter((line) => !line.startsWith('troupe_'))).toEqual([]);
+  expect(execFileSync('promtool', ['check', 'metrics'], { input, encoding: 'utf8' })).toBe('');
+});
+
+test("Prometheus scrapes every part and discovers pods, with the guide's commands and configuration", async () => {
+  const { kubeconfig } = placeOf(cluster.directory);
+  const { host } = new URL(parse(await readFile(kubeconfig, 'utf8')).clusters[0].cluster.server);
+  const guide = (await readFile('docs/operations/monitoring.md', 'utf8')).split(
+    '### Scrape with Prometheus',
+  )[1]!;
+  const [commands, config] = [...guide.matchAll(/```\w+\n([^`]+)```/g)].map(([, text]) =>
+    text!.replaceAll('/etc/prometheus', work).replaceAll('127.0.0.1:6443', host),
+  );
+  const env = { PATH: process.env.PATH, HOME: work, KUBECONFIG: kubeconfig };
+  await run('sh', ['-ec', commands!.replace(/^kubectl/gm, kubectl)], { env });
+  await writeFile(join(work, 'prometheus.yml'), `global: { scrape_interval: 1s }\n${config}`);
+  const flags = [
+    '--config.file=prometheus.yml',
+    '--storage.tsdb.path=data',
+    '--web.listen-address=127.0.0.1:0',
+  ];
+  const prometheus = spawn('prometheus', flags, { cwd: work, stdio: ['ignore', 'ignore', 'pipe'] });
+  const closed = once(prometheus, 'close');
+  let log = '';
+  prometheus.stderr.on('data', (text) => {
+    log += text;
+  });
+  try {
+    const address = await until('Prometheus is ready', () =>
+      log.includes('Server is ready') ? /"Listening on" address=(\S+)/.exec(log)![1] : undefined,
+    );
+    const query = async (
+      text: string,
+    ): Promise<{ metric: Record<string, string>; value: [number, string] }[]> =>
+      (
+        (await (
+          await fetch(`http://${address}/api/v1/query?query=${encodeURIComponent(text)}`)
+        ).json()) as any
+      ).data.result;
+    const becomes = (text: string) => until(text, async () => (await query(text))[0], 45_000);
+    await becomes('count(up == 1) == 6');
+    expect(
+      (await query('up{job=~"troupe-(hosts|nodes)"}')).map(({ metric }) => metric.instance).sort(),
+    ).toEqual(['h2', 'n1', 'n1-host', 'n2']);
+    expect(await query('shop_orders')).toMatchObject([
+      { metric: { pod: expect.stringMatching(/^shop-/) }, value: [expect.anything(), '42'] },
+    ]);
+    await becomes('sum(troupe_actors{resource="pods",state="running"}) == 3');
+    await becomes('count(troupe_shards_held > 0) == 2 and sum(troupe_shards_held) == max(troupe_shards)');
+    await becomes('troupe_pod_start_duration_seconds_count{instance="n2"} == 2');
+    await becomes('troupe_pod_start_duration_seconds_sum{instance="n1"} > 0');
+    await becomes('troupe_gateway_requests_total{verb="create",resource="deployments",code="201"} == 1');
+    await becomes('min(troupe_store_size_bytes) > 10000');
+    // Discovery watches: a new pod is scraped without a reload.
+    await cluster.client.scale('deployments', 'shop', 2);
+    await becomes('sum(shop_orders) == 84');
+    expect(log).not.toMatch(/level=(warn|error)/);
+  } finally {
+    prometheus.kill();
+    await closed;
+  }
+}, 180_000);
+
+test('the library loads neither prom-client nor OpenTelemetry until they are used', async () => {
+  const program = `
+    const loaded = () => ['prom-client', '@opentelemetry'].filter((name) => Object.keys(require.cache).some((path) => path.includes(name)));
+    require('troupe').startCluster().then(async (cluster) => {
+      await cluster.apply(${JSON.stringify(webDeployment('web'))});
+      console.log(JSON.stringify([loaded(), (await cluster.metrics('h1')).includes('troupe_shards_held'), loaded()[0]]));
+      await cluster.close();
+    });`;
+  expect(JSON.parse((await run(process.execPath, ['-e', program])).stdout)).toEqual([
+    [],
+    true,
+    'prom-client',
+  ]);
+});
+
+test('without a collector the cluster keeps working and logs the failed export', async () => {
+  collector.stop();
+  await cluster.client.apply({
+    apiVersion: 'v1',
+    kind: 'Pod',
+    metadata: { name: 'late' },
+    spec: shop('late', 'n2').spec.template.spec,
+  });
+  await cluster.client.pod('late').until(({ status }) => status?.phase === 'Running', { withinMs: 30_000 });
+  const log = () => readFile(placeOf(join(work, 'n2')).log('node'), 'utf8');
+  const line = await until('the warning', async () => /failed to export[^"]*/.exec(await log())?.[0]);
+  expect(line).toContain('ECONNREFUSED');
+});
