@@ -98,6 +98,7 @@ const RUN = fields<SimulatedRun>({
 const IMAGE = fields<SimulatedImage>({
   exists: ofType('boolean'),
   sizeBytes: atLeast(0),
+  uid: atLeast(0),
   pullMs: atLeast(0),
   pullError: ofType('string', 'function'),
   password: ofType('string'),
