@@ -30,7 +30,7 @@ beforeEach(async () => {
     'cli/main.ts': '',
     'dist/index.js': '',
     [ESBUILD]: `exports.build = async ({ outdir, outfile }) => {
-      if (outfile) return require('fs').writeFileSync(outfile, '');
+      if (outfile) return require('fs').writeFileSync(outfile, 'exports.index = exports.lab = () => ({});');
       require('fs').mkdirSync(outdir);
       require('fs').writeFileSync(outdir + '/main.js', ${JSON.stringify(`${SHOW} process.exit(5);`)});
     };
