@@ -14,10 +14,14 @@ import { machineFacts } from '../actors/node/agent/real-machine.ts';
 import { realNodePaths } from '../actors/node/agent/real-removal.ts';
 import type { Reserved } from '../actors/node/agent/reserved.ts';
 import type { Note } from '../actors/node/agent/scope.ts';
+import { LABEL } from '../actors/node/agent/scope.ts';
 import { Wire } from '../actors/node/agent/wire.ts';
 import { openFiles } from '../actors/node/drivers/files/real.ts';
 import type { ProxyChoice } from '../actors/node/drivers/network/packet-rules.ts';
+import type { ContainerConfig } from '../actors/node/drivers/runtime/port.ts';
+import { completionMs } from '../actors/node/drivers/simulated/completion.ts';
 import { SimulatedRuntime } from '../actors/node/drivers/simulated/runtime.ts';
+import { defaultImage, type SimulatedRun } from '../actors/node/drivers/simulated/runtime-images.ts';
 import { MemoryStorage } from '../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../actors/node/drivers/volumes/memory.ts';
 import { sharedEnding } from '../messaging/ending.ts';
@@ -158,12 +162,16 @@ async function startPart(options: PartOptions): Promise<Part> {
   return { ready: node.agent.ready, stop: (drain) => node.stop({ drain }) };
 }
 
-/** Containers are only acted; they end with this process. */
+/** Simulated containers end with this process. Init containers and Jobs complete, so that charts with hooks install. */
 async function simulatedPart(options: PartOptions, directory: string): Promise<Part> {
   const { cluster, name, world, shards, note, version, limits, nodeIp } = options;
   const { clock, random } = world;
   const facts = await machineFacts(nodeIp);
-  const runtime = new SimulatedRuntime({ clock, random, podCIDR: '10.244.0.0/24' });
+  const run = ({ name, labels = {} }: ContainerConfig): SimulatedRun => ({
+    exitAfterMs: completionMs(agent.pod(labels[LABEL.podUid]!), name),
+  });
+  const describeImage = (reference: string) => ({ ...defaultImage(reference), run });
+  const runtime = new SimulatedRuntime({ clock, random, podCIDR: '10.244.0.0/24', describeImage });
   const volumes = new MemoryVolumes();
   const agent = await startAgent({
     world,

@@ -1,13 +1,10 @@
 // Matches the image patterns of a scenario, and decides how a simulated container ends.
+
+import { completionMs } from '../../actors/node/drivers/simulated/completion.ts';
 import type { SimulatedRun } from '../../actors/node/drivers/simulated/runtime-images.ts';
 import type { Random } from '../../messaging/ports.ts';
-import { controllerOf } from '../../schemas/owner.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { ImageBehavior } from '../scenarios/scenario.ts';
-
-/** How long these run if the scenario does not say. All other containers run until they are stopped. */
-const INIT_CONTAINER_MS = 1_000;
-const JOB_CONTAINER_MS = 5_000;
 
 /** `reference` is complete, such as `docker.io/library/nginx:latest`. A pattern may omit Docker Hub and the tag. */
 export function matchesImage(pattern: string, reference: string): boolean {
@@ -24,10 +21,7 @@ export function exitOf(
   random: Random,
 ): Pick<SimulatedRun, 'exitAfterMs' | 'exitCode'> {
   const { pod, name, hasDependencies } = container;
-  const init = pod?.spec?.initContainers?.find((one) => one.name === name);
-  let exitAfterMs = completeAfterMs;
-  if (init && init.restartPolicy !== 'Always') exitAfterMs ??= INIT_CONTAINER_MS;
-  if (!init && pod && controllerOf(pod)?.kind === 'Job') exitAfterMs ??= JOB_CONTAINER_MS;
+  const exitAfterMs = completeAfterMs ?? completionMs(pod, name);
   const canCrash = crashAfterMs !== undefined && crashAfterMs <= (completeAfterMs ?? crashAfterMs);
   if (canCrash && random.next() * 100 < crashPercent) return { exitAfterMs: crashAfterMs, exitCode: 1 };
   return { exitAfterMs, exitCode: hasDependencies ? 0 : 1 };

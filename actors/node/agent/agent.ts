@@ -7,6 +7,7 @@ import type { Pod } from '../../../schemas/pod/kind.ts';
 import { backOff } from '../../kernel/limits.ts';
 import { MemoryCgroups } from '../drivers/runtime/memory-cgroups.ts';
 import { adoptAll, type Remembered, remembered } from './adoption.ts';
+import type { Agent } from './agent-handle.ts';
 import { type AgentOptions, type AgentPod, REQUIRED_OPTIONS } from './agent-options.ts';
 import { allocatableOf } from './allocatable.ts';
 import { announcer } from './announcing.ts';
@@ -34,16 +35,8 @@ import { AgentTelemetry } from './telemetry.ts';
 import { Traffic } from './traffic.ts';
 import { Wire } from './wire.ts';
 
+export type { Agent } from './agent-handle.ts';
 export type { AgentOptions, AgentPod } from './agent-options.ts';
-
-export interface Agent {
-  readonly node: string;
-  /** Resolves when the node is registered and accepts pods; rejects if the agent is stopped first. */
-  readonly ready: Promise<void>;
-  pods(): AgentPod[];
-  /** Terminates all pods gracefully. With `leavePods`, containers keep running for the next agent to adopt. */
-  stop(options: { leavePods: boolean }): Promise<void>;
-}
 
 /**
  * Starts the agent of one node. It adopts running containers and registers the node in the background, retrying
@@ -299,6 +292,10 @@ class RunningAgent implements Agent {
       name: worker.pod.metadata.name,
       phase: worker.status().phase ?? 'Unknown',
     }));
+  }
+
+  pod(uid: string): Pod | undefined {
+    return this.roster.worker(uid)?.pod;
   }
 
   async stop({ leavePods }: { leavePods: boolean }): Promise<void> {

@@ -110,6 +110,11 @@ export function imageReference(name: string): string | undefined {
   return `${domain}/${path}${digest === undefined ? `:${tag}` : `@${digest}`}`;
 }
 
+/** Describes an image that nothing else does. */
+export function defaultImage(reference: string): SimulatedImage {
+  return { exists: !reference.includes('nosuch') };
+}
+
 /** The registry of the simulated world together with the images one node has pulled. */
 export class SimulatedImages {
   readonly #known = new Map<string, SimulatedImage>();
@@ -117,10 +122,7 @@ export class SimulatedImages {
   readonly #pulled = new Map<string, Image>();
   readonly #describe: (reference: string) => SimulatedImage;
 
-  constructor(
-    images: Readonly<Record<string, SimulatedImage>>,
-    describe = (reference: string): SimulatedImage => ({ exists: !reference.includes('nosuch') }),
-  ) {
+  constructor(images: Readonly<Record<string, SimulatedImage>>, describe = defaultImage) {
     this.#describe = describe;
     for (const [name, image] of Object.entries(images)) this.set(name, image);
   }
