@@ -32,6 +32,9 @@ export const namespaceStatus = struct(
 
 export type Namespace = KubeObject<t.TypeOf<typeof namespaceSpec>, t.TypeOf<typeof namespaceStatus>>;
 
+/** Every namespace has this label with its name, so that selectors can name it. */
+export const NAME_LABEL = 'kubernetes.io/metadata.name';
+
 export const namespaceKind: Kind = {
   kind: 'Namespace',
   apiVersion: 'v1',
@@ -42,6 +45,11 @@ export const namespaceKind: Kind = {
   categories: [],
   columns: NAMESPACE,
   nameErrors: labelErrors,
+  defaults(namespace: Namespace): Namespace {
+    const { metadata } = namespace;
+    if (metadata.name) metadata.labels = { ...metadata.labels, [NAME_LABEL]: metadata.name };
+    return namespace;
+  },
   selectableFields: ['status.phase'],
   codec: meta(
     objectOf('Namespace', 'v1', namespaceSpec, namespaceStatus),

@@ -1,10 +1,10 @@
 // The Namespace actor: it exists, and is Active until it is deleted; then it has all that is in it end, and goes last.
 
 import * as t from 'io-ts';
-import { idOfKey } from '../../messaging/identity.ts';
+import { idOfKey, keyOf } from '../../messaging/identity.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { namespaceKind } from '../../schemas/namespace.ts';
+import { NAME_LABEL, namespaceKind } from '../../schemas/namespace.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
 import { DEFAULTS_WATCHES, missingDefaults } from '../account/namespace-defaults.ts';
@@ -43,13 +43,20 @@ const drain: PerformEffect = async (_params, scope) => {
   return undefined;
 };
 
+/** For a namespace that was stored before the label became a default. */
+function addNameLabel(name: string): Write {
+  const key = keyOf({ plural: namespaceKind.plural, namespace: '', name });
+  return { key, type: 'object.patch', body: { metadata: { labels: { [NAME_LABEL]: name } } } };
+}
+
 /** Each namespace keeps its default objects in existence; that of `apiService` also that Service. */
 export function namespaceActor(apiService: KubeObject): ActorDefinition {
   const creation = createObject(serviceKind, apiService);
   const id = idOfKey(creation.key);
-  const missing = ({ metadata: { name, deletionTimestamp } }: KubeObject, view: View): Write[] => {
+  const missing = ({ metadata: { name, labels, deletionTimestamp } }: KubeObject, view: View): Write[] => {
     if (deletionTimestamp) return [];
     return [
+      ...(labels?.[NAME_LABEL] === name ? [] : [addNameLabel(name)]),
       ...missingDefaults(name, view),
       ...(name === id.namespace && !view.get(creation.key) ? [creation] : []),
     ];

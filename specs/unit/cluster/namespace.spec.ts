@@ -1,4 +1,5 @@
 // A namespace that is deleted: what is in it ends, nothing new comes in, and it goes last.
+import { decode, encode } from '../../../messaging/envelope.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
@@ -23,6 +24,23 @@ async function scene(hosts = 1) {
     );
   return { world, agent, api, inTeam, outcome };
 }
+
+test('it always has a label with its name, also if it was stored without one', async () => {
+  const { world, api } = await scene();
+  const label = 'kubernetes.io/metadata.name';
+  const selected = async () =>
+    (await world.clock.until(api.list('namespaces', { labelSelector: `${label}=team` }))).items.length;
+  await world.clock.until(api.patch('namespaces', 'team', { metadata: { labels: { [label]: 'other' } } }));
+  expect(await selected()).toBe(1);
+
+  const old = await world.clock.until(world.network.store('release').bucket('troupe_spec'));
+  const entry = (await world.clock.until(old.get('namespaces._.team')))!;
+  const record = decode(entry.value) as any;
+  record.object.metadata = { ...record.object.metadata, name: 'old', uid: 'old', labels: undefined };
+  await world.clock.until(old.update('namespaces._.old', encode(record), 0));
+  await world.clock.advance(5_000);
+  expect((await world.clock.until(api.get('namespaces', 'old'))).metadata.labels).toEqual({ [label]: 'old' });
+});
 
 test.each([1, 3])('all that is in it ends, and then it is gone (%i hosts)', async (hosts) => {
   const { world, api, inTeam, outcome } = await scene(hosts);
