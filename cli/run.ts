@@ -162,9 +162,7 @@ function usageOf(error: CommanderError, argv: readonly string[], rows: readonly 
     case 'commander.excessArguments':
       if (named)
         return new UsageError(`unexpected arguments: ${error.message.replace(/^error: /, '')}`, named);
-      return new UsageError(
-        `unknown command "${argv.find((word) => !word.startsWith('-')) ?? ''}" for "troupe"`,
-      );
+      return new UsageError(`unknown command "${subject}" for "troupe"`);
     case 'commander.unknownOption': {
       const letter = /^-([^-])/.exec(subject)?.[1];
       const flag = letter ? `unknown shorthand flag: '${letter}' in ${subject}` : `unknown flag: ${subject}`;

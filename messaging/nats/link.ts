@@ -260,7 +260,8 @@ export class Link {
     // No instanceof: a borrowed connection may come from another copy of the client package.
     const { operation, subject } = error as PermissionViolationError;
     if (operation === 'publish') {
-      const denial = forbidden('publish', subject);
+      const hint = this.credential ? ". This needs an administrator's credential, not a limited one." : '';
+      const denial = forbidden('publish', subject, hint);
       this.#mux.fail(subject, denial);
       for (const listener of [...this.#denialListeners]) listener(subject, denial);
     }

@@ -48,6 +48,7 @@ test('a request under way ends when the user interrupts it', async () => {
 describe('what is wrong with a command line', () => {
   test.each([
     ['foo', 'error: unknown command "foo" for "troupe"'],
+    ['-n shop foo', 'error: unknown command "foo" for "troupe"'],
     [
       'get',
       'error: You must specify the type of resource to get. Use "troupe api-resources" for a complete ' +
