@@ -11,6 +11,7 @@ import { groupDocument, groupsAnswer, resourcesDocument, versionDocument } from 
 import { resourcesFor } from './discovery/resources.ts';
 import { answerObjects } from './objects/answer.ts';
 import { answerMetrics } from './objects/metrics.ts';
+import { answerBinding } from './objects/pod-parts.ts';
 import { answerReview } from './objects/reviews.ts';
 import { unserved, type Words } from './objects/target.ts';
 import type { WatchWorld } from './objects/watch.ts';
@@ -62,6 +63,9 @@ export function routesOf(world: WatchWorld, aggregation: Aggregation, telemetry:
   for (const base of ['/api/:version', '/apis/:group/:version']) {
     for (const path of pathsBelow(base)) on(METHODS, path, objects);
   }
+  on(['POST'], '/api/v1/namespaces/:namespace/bindings', (asked, { namespace }) =>
+    answerBinding(asked, namespace!),
+  );
   const pod = '/api/v1/namespaces/:namespace/pods/:name';
   on(['GET'], `${pod}/log`, ({ query, signal }, { namespace, name }) => ({
     own: (response) => {

@@ -16,6 +16,8 @@ export interface FieldRequirement {
 export type FieldSelector = readonly FieldRequirement[];
 
 const ALWAYS_SELECTABLE = ['metadata.name', 'metadata.namespace'];
+/** These are not stored while they are false. */
+const BOOLEANS = ['spec.hostNetwork', 'spec.unschedulable'];
 
 /**
  * Reads a field selector; with a kind, refuses fields objects of it cannot be selected by. Errors:
@@ -47,7 +49,7 @@ function fieldText(object: KubeObject, path: string): string {
   for (const key of path.split('.')) {
     value = isPlainObject(value) && Object.hasOwn(value, key) ? value[key] : undefined;
   }
-  if (value === undefined || value === null) return path === 'spec.unschedulable' ? 'false' : '';
+  if (value === undefined || value === null) return BOOLEANS.includes(path) ? 'false' : '';
   return typeof value === 'object' ? JSON.stringify(value) : String(value);
 }
 

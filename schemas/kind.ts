@@ -96,3 +96,7 @@ export async function converted(object: KubeObject, kind: Kind): Promise<KubeObj
 }
 
 export type { KubeObject };
+
+export function hasStatusSubresource({ status }: Kind): boolean {
+  return status !== 'none' && status !== 'inline';
+}

@@ -1,8 +1,10 @@
 // What users see of a pod: the node's report, joined with what only the Pod actor knows (its placement). Also
 // what of a report is news. Pure.
 
+import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';
+import { qosClassOf } from '../node/agent/pod/qos.ts';
 import { GATED, heldBecause } from './held.ts';
 import type { PodContext } from './machine.ts';
 
@@ -26,7 +28,10 @@ const BACKING_OFF = new Set(['CrashLoopBackOff', 'ImagePullBackOff', 'ErrImagePu
 /** The pod's status as the API shows it. */
 export function podStatus(state: State): Record<string, unknown> {
   const context = state.context as PodContext;
-  const reported = context.reported ?? { phase: 'Pending' };
+  const reported = context.reported ?? {
+    phase: 'Pending',
+    qosClass: qosClassOf(context.object.spec as PodSpec),
+  };
   const scheduled = scheduledCondition(context);
   const { ready, foreign = [], disruption } = context;
   const others = (reported.conditions ?? [])

@@ -4,7 +4,7 @@
 import { sha256 } from '../../messaging/system/digest.ts';
 import { REVIEWS } from '../../schemas/access/reviews.ts';
 import { byPriority } from '../../schemas/custom/custom-kind.ts';
-import { groupOf, resourceOf, versionOf } from '../../schemas/kind.ts';
+import { groupOf, hasStatusSubresource, resourceOf, versionOf } from '../../schemas/kind.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { METRICS_VERSION } from '../../schemas/usage.ts';
 
@@ -49,6 +49,14 @@ const PARTS: Readonly<Record<string, Readonly<Record<string, Part>>>> = {
     proxy: { kind: 'PodProxyOptions', verbs: PROXY },
   },
   services: { proxy: { kind: 'ServiceProxyOptions', verbs: PROXY } },
+};
+
+const BINDINGS: Resource = {
+  name: 'bindings',
+  singularName: 'binding',
+  namespaced: true,
+  kind: 'Binding',
+  verbs: ['create'],
 };
 
 const reviews = (groupVersion: string): [string, Resource[]] => [
@@ -102,12 +110,12 @@ function resourcesOf(served: Kind): Resource[] {
     ...(!served.resource && { storageVersionHash: storageVersionHash(served) }),
   };
   const status: Part = { kind, verbs: served.status === 'writable' ? ['get', 'patch', 'update'] : ['get'] };
-  const hasStatus = served.status !== 'none' && served.status !== 'inline';
+  const hasStatus = hasStatusSubresource(served);
   const parts = { ...PARTS[plural], ...(scale && { scale: SCALE }), ...(hasStatus && { status }) };
   const beside = Object.entries(parts).map(([name, part]) => {
     return { name: `${own.name}/${name}`, singularName: '', namespaced, ...part };
   });
-  return [own, ...beside];
+  return [own, ...beside, ...(plural === 'pods' ? [BINDINGS] : [])];
 }
 
 /** The same value as in Kubernetes: a digest of the group, version and kind in which objects are stored. */

@@ -2,6 +2,7 @@
 
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import { hasStatusSubresource } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { difference } from '../../schemas/patch/difference.ts';
 import { patched } from '../../schemas/patch/patched.ts';
@@ -23,6 +24,8 @@ export function answerPart(
   const { method } = asked;
   const { part, id } = target;
   if (id.plural === 'pods' && POD_PARTS.includes(part)) return answerPodPart(client, asked, target, limits);
+  // A status request returns the whole object, so a rule for `*/status` would otherwise read Secrets.
+  if (part === 'status' && !hasStatusSubresource(target.kind)) throw unserved();
   if (part === 'status' && method === 'GET') return getObject(client, asked, target);
   if (part === 'status' && method === 'PATCH') return patchObject(client, asked, target, limits);
   if (part === 'status' && method === 'PUT') return replaceStatus(client, asked, target);

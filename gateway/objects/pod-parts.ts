@@ -1,6 +1,7 @@
 // The subresources that change a pod's spec: `binding`, `ephemeralcontainers` and `resize`.
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
+import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { ValueAnswer } from '../answers.ts';
 import type { GatewayLimits } from '../limits.ts';
@@ -11,6 +12,22 @@ import type { Target } from './target.ts';
 import { writeOptions, written } from './write.ts';
 
 export const POD_PARTS: readonly string[] = ['binding', 'ephemeralcontainers', 'resize'];
+
+const BOUND: ValueAnswer = {
+  status: 201,
+  value: { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success', code: 201 },
+};
+
+/** `POST …/bindings`, the form of `pods/NAME/binding` that names the pod in the body. */
+export async function answerBinding(asked: Asked, namespace: string): Promise<ValueAnswer> {
+  const body = (await asked.body()) as Partial<KubeObject> | undefined;
+  const name = body?.metadata?.name;
+  if (typeof name !== 'string' || name === '')
+    throw new TroupeError('BAD_REQUEST', 'metadata.name: Required value: the name of the pod to bind');
+  const options = { ...writeOptions(asked), subresource: 'binding' };
+  await asked.client.door.ask('patch', { plural: 'pods', namespace, name }, { body, options });
+  return BOUND;
+}
 
 export async function answerPodPart(
   client: Client,
@@ -24,10 +41,7 @@ export async function answerPodPart(
   switch (`${asked.method} ${part}`) {
     case 'POST binding':
       await write(await asked.body());
-      return {
-        status: 201,
-        value: { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success', code: 201 },
-      };
+      return BOUND;
     case 'GET resize':
     case 'GET ephemeralcontainers':
       return getObject(client, asked, target);

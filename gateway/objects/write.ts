@@ -3,7 +3,7 @@
 import type { Client } from '../../messaging/client/index.ts';
 import type { ApiAnswer } from '../../messaging/client/request.ts';
 import { HEADER } from '../../messaging/envelope.ts';
-import { TroupeError } from '../../schemas/errors.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ValueAnswer } from '../answers.ts';
 import type { Asked } from '../request.ts';
@@ -15,6 +15,19 @@ interface WriteOptions {
   readonly fieldManager: string;
   readonly dryRun?: true;
 }
+
+/** As in Kubernetes, a PUT creates a missing object of these kinds. Admission then requires the `create` permission. */
+const CREATED_BY_UPDATE = [
+  'clusterrolebindings',
+  'clusterroles',
+  'endpoints',
+  'events',
+  'leases',
+  'limitranges',
+  'rolebindings',
+  'roles',
+  'services',
+];
 
 /** Options of a write, as the door takes them. Errors: `INVALID`. */
 export function writeOptions({ query, headers }: Asked): WriteOptions {
@@ -59,7 +72,16 @@ export async function createObject({ door }: Client, asked: Asked, target: Targe
 
 export async function replaceObject({ door }: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
   const body = await objectIn(asked, target);
-  return written(asked, target, await door.ask('replace', target.id, { body, options: writeOptions(asked) }));
+  const request = { body, options: writeOptions(asked) };
+  try {
+    return written(asked, target, await door.ask('replace', target.id, request));
+  } catch (error) {
+    // A UID names an object that no longer exists, so the client does not mean a new one.
+    const mayCreate = CREATED_BY_UPDATE.includes(target.kind.plural) && !body.metadata?.uid;
+    if (!mayCreate || !hasCode(error, 'NOT_FOUND')) throw error;
+    const fresh = { ...body, metadata: { ...body.metadata, resourceVersion: undefined } };
+    return written(asked, target, await door.ask('create', target.id, { ...request, body: fresh }), 201);
+  }
 }
 
 export function written(asked: Asked, { kind }: Target, answer: ApiAnswer, status?: number): ValueAnswer {
@@ -69,7 +91,7 @@ export function written(asked: Asked, { kind }: Target, answer: ApiAnswer, statu
 }
 
 /** Errors: `BAD_REQUEST` for another kind than the path names, in kube-apiserver's words. */
-async function objectIn(asked: Asked, { kind, id }: Target): Promise<object> {
+async function objectIn(asked: Asked, { kind, id }: Target): Promise<Partial<KubeObject>> {
   const body = (await asked.body()) as Partial<KubeObject> | undefined;
   if (typeof body !== 'object' || body === null || Array.isArray(body)) {
     throw new TroupeError('BAD_REQUEST', 'the body of the request must be an object');

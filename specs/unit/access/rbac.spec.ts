@@ -89,6 +89,24 @@ test('permission for a subresource does not change the spec', async () => {
   expect(await api.cluster.get('pods', 'p')).toMatchObject(pod('a'));
 });
 
+test('a PUT that creates needs create, and cannot grant more than the user holds', async () => {
+  const [core, roles] = [`${CORE}/endpoints/put`, `/apis/${RBAC_GROUP}/v1/namespaces/default/roles/put`];
+  const metadata = { name: 'put' };
+  await grant('updater', [rule('update', 'endpoints')], 'default');
+  expect(await code('updater', 'PUT', core, { metadata })).toBe(403);
+  await grant('creator', [{ ...rule('create update', 'roles'), apiGroups: [RBAC_GROUP] }], 'default');
+  expect(await code('creator', 'PUT', roles, { metadata, rules: [rule('get', 'secrets')] })).toBe(403);
+  expect(await code('creator', 'PUT', roles, { metadata })).toBe(201);
+});
+
+test('a rule for the subresources of all kinds reads no Secret', async () => {
+  await api.cluster.create({ apiVersion: 'v1', kind: 'Secret', metadata: { name: 'hidden' } });
+  await grant('statuses', [rule('get', '*/status */scale')], 'default');
+  expect(await code('statuses', 'GET', `${CORE}/services/kubernetes/status`)).toBe(200);
+  expect(await code('statuses', 'GET', `${CORE}/secrets/hidden/status`)).toBe(404);
+  expect(await code('statuses', 'GET', `${CORE}/secrets/hidden/scale`)).toBe(405);
+});
+
 test('an aggregated role gains and loses rules, also in a cycle', async () => {
   const labels = { [`${RBAC_GROUP}/aggregate-to-view`]: 'true' };
   const aggregationRule = {

@@ -32,6 +32,29 @@ test('of several candidates for a Lease, one wins', async () => {
   expect(replies.map(({ status }) => status).sort()).toEqual([200, 409, 409]);
 });
 
+test('a PUT creates a missing Lease or Event, but no ConfigMap and nothing that names a UID', async () => {
+  const put = async (path: string, metadata: object, fields = {}) =>
+    (await api.ask('PUT', `${path}/put`, { body: { metadata: { name: 'put', ...metadata }, ...fields } }))
+      .status;
+  const leases = of('coordination', 'leases');
+  expect(await put(leases, { uid: 'deleted' })).toBe(404);
+  expect(await put(leases, { resourceVersion: '1' }, { spec: { holderIdentity: 'a' } })).toBe(201);
+  expect((await get(`${leases}/put`)).spec).toEqual({ holderIdentity: 'a' });
+  expect(await put(leases, {})).toBe(200);
+  expect(await put(`${CORE}/events`, {}, { involvedObject: { namespace: 'default' } })).toBe(201);
+  expect(await put(`${CORE}/configmaps`, {})).toBe(404);
+});
+
+test('another scheduler finds its pod by fields, and binds it through `bindings`', async () => {
+  const containers = [{ name: 'c', image: 'c', resources: { requests: { cpu: '1m' } } }];
+  await post(`${CORE}/pods`, 'held', { spec: { schedulerName: 'other', hostNetwork: false, containers } });
+  const { items } = await get(`${CORE}/pods?fieldSelector=spec.schedulerName=other,spec.hostNetwork=false`);
+  expect(items).toMatchObject([{ status: { phase: 'Pending', qosClass: 'Burstable' } }]);
+  expect(await post(`${CORE}/bindings`, '', { target: { name: 'n1' } })).toMatchObject({ code: 400 });
+  expect(await post(`${CORE}/bindings`, 'held', { target: { name: 'n1' } })).toMatchObject({ code: 201 });
+  expect((await get(`${CORE}/pods/held`)).spec.nodeName).toBe('n1');
+});
+
 test('an Event is written and read in either group', async () => {
   const [core, grouped] = [`${CORE}/events`, of('events', 'events')];
   const regarding = { kind: 'Widget', name: 'w', namespace: 'default' };

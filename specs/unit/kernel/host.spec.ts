@@ -9,7 +9,7 @@ test('a pod is created, placed, run, reported and deleted; each step is announce
   const facts = world.facts();
   const made = await world.clock.until(client.create(podNamed('web')));
   expect(made.metadata).toMatchObject({ name: 'web', namespace: 'default', generation: 1 });
-  expect(made.status).toEqual({ phase: 'Pending' });
+  expect(made.status).toEqual({ phase: 'Pending', qosClass: 'BestEffort' });
   await world.clock.advance(100);
   const running = await world.clock.until(client.get('pods', 'default/web'));
   expect(running.spec).toMatchObject({ nodeName: 'n1' });
