@@ -252,7 +252,10 @@ test('no value makes validation throw or lets a broken Pod through', () => {
 test('the other kinds are read too', () => {
   const metadata = { name: 'n1' };
   expect(accepted({ apiVersion: 'v1', kind: 'Node', metadata }).object.metadata).toEqual(metadata);
-  expect(accepted({ apiVersion: 'v1', kind: 'Namespace', metadata }).object.metadata).toEqual(metadata);
+  expect(accepted({ apiVersion: 'v1', kind: 'Namespace', metadata }).object.metadata).toEqual({
+    ...metadata,
+    labels: { 'kubernetes.io/metadata.name': 'n1' },
+  });
   const event = { apiVersion: 'v1', kind: 'Event', metadata, involvedObject: { kind: 'Pod' }, count: 1 };
   expect(accepted(event).object).toMatchObject({ count: 1, metadata: { namespace: 'default' } });
   expect(
