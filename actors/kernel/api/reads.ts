@@ -6,7 +6,7 @@
 
 import { HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
-import type { Bucket, Entry, Headers, Message } from '../../../messaging/ports.ts';
+import type { Bucket, Entry, Headers, Message, Timer } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -155,13 +155,15 @@ export class Reads {
   /** What the store answers; late when it does not answer soon and this host has been listening all along. */
   private async inTime<T>(answer: Promise<T>): Promise<Answered<T>> {
     const { world, limits } = this.host;
-    const over = new AbortController();
     const patienceMs = Math.max(LEAST_PATIENCE_MS, limits.newestMs - this.silentMs(answer));
     const found = answer.then((value) => ({ value }) as Answered<T>);
+    let timer: Timer | undefined;
     const late = async (): Promise<Answered<T>> => {
-      await world.clock.sleep(patienceMs, over.signal);
+      await new Promise<void>((resolve) => {
+        timer = world.clock.after(patienceMs, resolve);
+      });
       // What is busy is not away: with this the server has sent all it had to say.
-      if (!over.signal.aborted) await world.bus.flush();
+      await world.bus.flush();
       // Deposed or paused, this host may have missed anything.
       return this.host.isHeard ? { late: LATE } : found;
     };
@@ -171,7 +173,7 @@ export class Reads {
       if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT') || !this.host.isHeard) throw error;
       return { late: error };
     } finally {
-      over.abort();
+      timer?.cancel();
       found.catch(() => {});
     }
   }

@@ -79,6 +79,8 @@ export class Hosts {
   private listeningSince: number;
   /** When the newest heartbeat that came back to us was sent. */
   private renewedAt: number;
+  /** The last heartbeat of this host, which needs no decoding when it comes back. */
+  private sent: { readonly beat: Beat; readonly data: Uint8Array } | undefined;
   private number = 0;
   private leaving = false;
   private namesake = false;
@@ -232,7 +234,8 @@ export class Hosts {
     const sentAt = clock.monotonic();
     const beat: Beat = { host, incarnation, since, number, sentAt, state, reads, holds };
     try {
-      bus.publish(subjects.hostBeat(host), encode(beat));
+      this.sent = { beat, data: encode(beat) };
+      bus.publish(subjects.hostBeat(host), this.sent.data);
     } catch (error) {
       trace.log('warn', 'failed to send a heartbeat', { host, message: String(error) });
     }
@@ -241,7 +244,9 @@ export class Hosts {
   /** Anybody can send on the subject: what is no heartbeat says nothing. */
   private hearSafely(message: Message): void {
     try {
-      const beat = decode(message.data) as Beat;
+      const { sent } = this;
+      const isOwn = sent !== undefined && Buffer.compare(sent.data, message.data) === 0;
+      const beat = isOwn ? sent.beat : (decode(message.data) as Beat);
       const isBeat = typeof beat?.host === 'string' && Number.isFinite(beat.number) && beat.reads;
       // Nobody speaks for another.
       if (isBeat && message.subject === this.options.subjects.hostBeat(beat.host)) this.hear(beat);

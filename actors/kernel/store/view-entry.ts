@@ -7,6 +7,8 @@ export class ViewEntry {
   readonly key: string;
   readonly revision: number;
   readonly createdAt: number;
+  /** Set by the view while it counts the decoded form against its budget. */
+  isCached = false;
   private readonly value: Uint8Array;
   private decoded: ActorRecord | undefined;
 
@@ -28,9 +30,9 @@ export class ViewEntry {
     return this.decoded;
   }
 
-  /** Gives back the memory of the decoded form; the bytes stay. Not for who is told of a change: others are, too. */
+  /** Frees the decoded form, unless the view caches it. A change listener must not call it: others read it next. */
   compact(): void {
-    this.decoded = undefined;
+    if (!this.isCached) this.decoded = undefined;
   }
 }
 

@@ -35,7 +35,7 @@ export class View {
   private readonly stopping = new AbortController();
   private readonly gapListeners = new Set<() => void>();
   private readonly backlog: Backlog;
-  private readonly decoded = new Recent<ViewEntry>(DECODED_BYTES, (entry) => entry.compact());
+  private readonly decoded = new Recent<ViewEntry>(DECODED_BYTES, evict);
   private readonly ownWrites = new Recent<{ value: Uint8Array; record: ActorRecord }>(DECODED_BYTES);
   private latest = 0;
   private whole = false;
@@ -263,12 +263,11 @@ export class View {
         });
       }
     }
-    before?.compact();
-    if (now && this.whole) this.decoded.set(key, now, now.sizeBytes);
-    else {
-      this.decoded.take(key);
-      now?.compact();
-    }
+    if (before) evict(before);
+    if (now) {
+      now.isCached = true;
+      this.decoded.set(key, now, now.sizeBytes);
+    } else this.decoded.take(key);
   }
 
   /** After a watch that began anew: what it did not show is no longer there. */
@@ -295,6 +294,11 @@ export class View {
       waiter.wake();
     }
   }
+}
+
+function evict(entry: ViewEntry): void {
+  entry.isCached = false;
+  entry.compact();
 }
 
 function isObject(value: unknown): boolean {

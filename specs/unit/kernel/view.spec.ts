@@ -84,3 +84,18 @@ test('the backlog is bounded by bytes, and churn on one kind keeps the history o
   expect(() => view.since('configmaps', last - 11)).toThrow('too old resource version');
   expect(view.since('pods', 0).map(({ key }) => key)).toEqual(['pods.default.a']);
 });
+
+test('recent records stay decoded after a scan, within a budget of bytes', async () => {
+  const { clock, bucket, view } = await fixture(['first']);
+  await clock.until(view.start());
+  const entry = view.get('pods.default.first')!;
+  const isDecodedAgain = () => {
+    const before = entry.record;
+    entry.compact();
+    return entry.record !== before;
+  };
+  expect(isDecodedAgain()).toBe(false);
+  for (let index = 0; index < 6; index += 1)
+    await clock.until(view.reach(await bucket.put(`pods.default.p${index}`, record('x'.repeat(2 ** 20)))));
+  expect(isDecodedAgain()).toBe(true);
+});
