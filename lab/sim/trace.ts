@@ -137,7 +137,16 @@ export class SimTrace {
     const digest = this.#digest;
     let low = digest[0]! ^ (this.#timeline.elapsedMs * 1_000);
     let high = digest[1]!;
-    for (let index = 0; index < bytes.length; index += 1) {
+    let index = 0;
+    for (; index + 4 <= bytes.length; index += 4) {
+      const word =
+        bytes[index]! | (bytes[index + 1]! << 8) | (bytes[index + 2]! << 16) | (bytes[index + 3]! << 24);
+      low = imul(low ^ word, 0x01000193);
+      // A product carries a difference only upwards, so the top byte of a word is folded back down.
+      low ^= low >>> 15;
+      high = imul(high ^ low, 0x85ebca6b);
+    }
+    for (; index < bytes.length; index += 1) {
       low = imul(low ^ bytes[index]!, 0x01000193);
       high = imul(high ^ low, 0x85ebca6b);
     }

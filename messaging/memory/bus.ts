@@ -209,18 +209,22 @@ export class MemoryBus implements Bus {
 }
 
 function offline(subject: string): TroupeError {
-  return new TroupeError('UNAVAILABLE', `${subject}: there is no connection to NATS`);
+  return routine('UNAVAILABLE', `${subject}: there is no connection to NATS`);
 }
 
 function nobody(subject: string): TroupeError {
-  return new TroupeError('UNAVAILABLE', `${subject}: no responders`);
+  return routine('UNAVAILABLE', `${subject}: no responders`);
 }
 
 function late(subject: string, timeoutMs: number): TroupeError {
-  // Timeouts are routine, and their stack would show only the timer.
+  return routine('TIMEOUT', `${subject}: no response within ${Math.round(timeoutMs)} ms`);
+}
+
+/** An error without a stack trace, which would cost more than the request. Callers retry these. */
+function routine(code: TroupeError['code'], message: string): TroupeError {
   const { stackTraceLimit } = Error;
   Reflect.set(Error, 'stackTraceLimit', 0);
-  const error = new TroupeError('TIMEOUT', `${subject}: no response within ${Math.round(timeoutMs)} ms`);
+  const error = new TroupeError(code, message);
   Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
   return error;
 }

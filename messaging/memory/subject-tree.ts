@@ -60,13 +60,8 @@ export class SubjectTree<T> {
 
   /** The same without remembering, for subjects that come only once. */
   matchOnce(subject: string): readonly T[] {
-    if (this.#size === 0) return NONE;
-    const { children, rest } = this.#root;
-    const dot = subject.indexOf('.');
-    // Usually nobody subscribes to reply subjects.
-    if (dot > 0 && rest.size === 0 && !children.has('*') && !children.has(subject.slice(0, dot))) return NONE;
     const found: T[] = [];
-    collect(this.#root, subject.split('.'), 0, found);
+    collect(this.#root, subject, 0, found);
     return found.length === 0 ? NONE : found;
   }
 }
@@ -88,16 +83,21 @@ function branch<T>(): Branch<T> {
   return { children: new Map(), here: new Set(), rest: new Set() };
 }
 
-function collect<T>(at: Branch<T>, tokens: string[], depth: number, found: T[]): void {
-  if (depth === tokens.length) {
+/** `start` is the offset of the next token. Most subjects leave the tree early, so they are not split up front. */
+function collect<T>(at: Branch<T>, subject: string, start: number, found: T[]): void {
+  if (start > subject.length) {
     for (const value of at.here) found.push(value);
     return;
   }
-  for (const value of at.rest) found.push(value);
-  const exact = at.children.get(tokens[depth]!);
-  if (exact) collect(exact, tokens, depth + 1, found);
-  const any = tokens[depth] === '*' ? undefined : at.children.get('*');
-  if (any) collect(any, tokens, depth + 1, found);
+  if (at.rest.size > 0) for (const value of at.rest) found.push(value);
+  if (at.children.size === 0) return;
+  const dot = subject.indexOf('.', start);
+  const end = dot < 0 ? subject.length : dot;
+  const token = subject.slice(start, end);
+  const exact = at.children.get(token);
+  if (exact) collect(exact, subject, end + 1, found);
+  const any = token === '*' ? undefined : at.children.get('*');
+  if (any) collect(any, subject, end + 1, found);
 }
 
 function prune<T>(path: readonly Branch<T>[], tokens: readonly string[]): void {

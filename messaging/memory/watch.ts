@@ -93,9 +93,10 @@ class Watch implements Observer {
 
   /** True when {@link take} has something to do; with `wait` it waits for that. False when the watch ended. */
   async ready(wait: boolean): Promise<boolean> {
+    const { network, client } = this.#input;
     for (;;) {
       if (this.ended) return false;
-      if (!(await this.connected())) return false;
+      if (!network.isConnected(client) && !(await this.connected())) return false;
       if (this.#gone) throw this.#vanished();
       if (this.#lost) this.#replay();
       if (!wait || this.#next < this.#queue.length) return true;
@@ -201,10 +202,9 @@ class Watch implements Observer {
     return new TroupeError(volatile ? 'GONE' : 'NOT_FOUND', text);
   }
 
-  async #sleep(): Promise<void> {
-    await new Promise<void>((resolve) => {
+  #sleep(): Promise<void> {
+    return new Promise((resolve) => {
       this.#wake = resolve;
     });
-    this.#wake = undefined;
   }
 }
