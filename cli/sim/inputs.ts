@@ -10,6 +10,7 @@ import { locate, type Manifest, parseManifests } from '../../schemas/manifest.ts
 import { labelErrors } from '../../schemas/names.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
+import { decodeText } from '../../schemas/yaml/encoding.ts';
 import { UsageError } from '../errors.ts';
 import { checkNamespace } from '../manifests.ts';
 import type { Session } from '../session.ts';
@@ -65,7 +66,7 @@ async function readScenario(
   if (!source || others.length > 0)
     throw new UsageError(`--scenario must be a file, but "${path}" is a directory`);
   const { text, name } = source;
-  const readFile = (file: string): string => readFileSync(resolve(dirname(name), file), 'utf8');
+  const readFile = (file: string): string => decodeText(readFileSync(resolve(dirname(name), file)), file);
   return { scenario: parseScenario(text, name, { readFile, nodes }), document: scenarioDocument(text, name) };
 }
 

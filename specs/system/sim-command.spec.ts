@@ -5,6 +5,7 @@ import {
   chownSync,
   copyFileSync,
   cpSync,
+  mkdirSync,
   readdirSync,
   readFileSync,
   writeFileSync,
@@ -74,6 +75,7 @@ test('the guide finds, shrinks and fixes three mistakes', async () => {
       isReplay ? /sim replay .*/.exec(printed)![0] : line!,
     );
     if (isReplay) expect(stderr).toContain('The trace matches the recording.');
+    if (verdicts.length === 0) expect(stderr).toMatch(/^(\d+\/20 seeds|shrinking 1 failure)/m);
     printed = stdout;
     verdicts.push(verdict!);
   }
@@ -88,6 +90,18 @@ test('a seed has the same trace in any process and worker', async () => {
   const all = await seedsOf('--seeds 3 --workers 1');
   expect(new Set(all.map(({ traceHash }) => traceHash)).size).toBe(3);
   expect(await seedsOf('--seed 2 --seeds 2 --workers 2')).toEqual(all.slice(1));
+});
+
+test('an apply step reads a file next to the scenario, in the encodings of -f', async () => {
+  mkdirSync(at('steps'));
+  writeFileSync(at('steps/more.yaml'), `\ufeff${read('spread.yaml')}`, 'utf16le');
+  write('steps/apply.yaml', `${HEADER}  steps: [{type: apply, file: more.yaml}]`);
+  const { stdout } = await expectExit(
+    0,
+    'sim run -f single.yaml --scenario steps/apply.yaml --seeds 1 -o json',
+  );
+  const { pods } = (JSON.parse(stdout) as Report).passingExample!.timeline;
+  expect(pods.filter(({ spans }) => spans.at(-1)!.state === 'Ready').length).toBeGreaterThanOrEqual(3);
 });
 
 test('errors that only the run finds have their file and line', async () => {
