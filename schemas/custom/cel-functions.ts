@@ -36,6 +36,10 @@ export function kubernetesFunctions(): CelFunc[] {
       BOOL,
       (left, right) => contains(left, right) && contains(right, left),
     ),
+    // Standard CEL, but the library has only the method.
+    celFunc('matches', [STRING, STRING], BOOL, (text, pattern) =>
+      libraries().compilePattern(pattern).test(text),
+    ),
     celFunc('isIP', [STRING], BOOL, isIp),
     celFunc('isCIDR', [STRING], BOOL, (text) => isIp(text.split('/')[0]!) && ipaddr.isValidCIDR(text)),
     celFunc('isURL', [STRING], BOOL, (text) => text.startsWith('/') || URL.canParse(text)),

@@ -153,6 +153,7 @@ test.each<[string, object, unknown, unknown]>([
     '2021-01-01T00:00:00Z',
     '2019-01-01T00:00:00Z',
   ],
+  ["matches(self, '^v1') && self.matches('2$')", { type: 'string' }, 'v1.2', 'v0.2'],
   ["self < duration('1m')", { type: 'string', format: 'duration' }, '5s', '1h'],
   [
     'self.a__dash__b > 0.5',
