@@ -19,6 +19,7 @@ import { FIRST_NAMESPACES, namespaceActor } from './cluster/namespace.ts';
 import { ConfigMap, Secret } from './config/actor.ts';
 import { PodDisruptionBudget } from './disruption/actor.ts';
 import { APIService } from './extension/api-service.ts';
+import { ADMISSION_POLICIES } from './extension/policies.ts';
 import { WEBHOOK_CONFIGURATIONS } from './extension/webhooks.ts';
 import { checkedFactRetention, saveFactSetting } from './kernel/events/fact-outbox.ts';
 import { FactRelay } from './kernel/events/fact-relay.ts';
@@ -88,6 +89,7 @@ function definitionsFor(
     passiveActor(leaseKind),
     passiveActor(podTemplateKind),
     ...WEBHOOK_CONFIGURATIONS,
+    ...ADMISSION_POLICIES,
     APIService,
     Deployment,
     ReplicaSet,

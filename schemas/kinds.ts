@@ -7,6 +7,7 @@ import { definitionKind } from './custom/definition.ts';
 import { versionedPlural } from './discovery.ts';
 import { disruptionBudgetKind } from './disruption-budget.ts';
 import { eventKind } from './event.ts';
+import { admissionPolicyBindingKind, admissionPolicyKind } from './extension/admission-policy.ts';
 import { apiServiceKind } from './extension/api-service.ts';
 import { mutatingWebhookKind, validatingWebhookKind } from './extension/webhook-configuration.ts';
 import type { Kind } from './kind.ts';
@@ -69,6 +70,8 @@ export const KINDS: readonly Kind[] = [
   podTemplateKind,
   mutatingWebhookKind,
   validatingWebhookKind,
+  admissionPolicyKind,
+  admissionPolicyBindingKind,
   apiServiceKind,
   ingressKind,
   ingressClassKind,

@@ -151,5 +151,6 @@ export function locate(error: TroupeError, manifest: Manifest): TroupeError {
 }
 
 function causeText({ reason, field, message }: Cause): string {
-  return reason === 'FieldUnknown' ? `${message} "${field}"` : `${field}: ${message}`;
+  if (reason === 'FieldUnknown') return `${message} "${field}"`;
+  return field ? `${field}: ${message}` : message;
 }

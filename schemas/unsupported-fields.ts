@@ -68,6 +68,12 @@ export const UNSUPPORTED_FIELDS: Readonly<Record<string, Readonly<Record<string,
       ({ kind, listKind }) => Boolean(listKind) && listKind !== `${kind}List`,
     ),
   },
+  ValidatingAdmissionPolicySpec: { auditAnnotations: unsupported('there is no audit log') },
+  ValidatingAdmissionPolicyBindingSpec: {
+    validationActions: unsupported('there is no audit log, so Audit has no effect', (actions: string[]) =>
+      actions.includes('Audit'),
+    ),
+  },
   NodeSpec: { configSource: IGNORED, externalID: IGNORED },
   NamespaceSpec: {
     finalizers: unsupported('use metadata.finalizers', (names: string[]) =>

@@ -1,4 +1,4 @@
-// Decides whether an admission webhook applies to a request: by its rules, selectors and match conditions.
+// Decides whether an admission webhook or policy applies to a request: by its rules, selectors and match conditions.
 import { COST_BUDGET, celValue, type Program } from '../../schemas/custom/cel.ts';
 import { withinTimeLimit } from '../../schemas/custom/libraries.ts';
 import {
@@ -18,7 +18,7 @@ const programs = new WeakMap<object, Program>();
 
 /** The version in which the webhook receives the request; undefined when no rule matches. */
 export function matchedVersion(
-  { rules = [], matchPolicy }: Webhook,
+  { rules = [], matchPolicy }: Pick<Webhook, 'rules' | 'matchPolicy'>,
   request: AdmissionRequest,
 ): Kind | undefined {
   const others = matchPolicy === 'Exact' ? [] : (request.storedKind.versions ?? []);
@@ -44,7 +44,7 @@ function matchesRule(
 }
 
 export async function matchesSelectors(
-  { namespaceSelector = {}, objectSelector = {} }: Webhook,
+  { namespaceSelector = {}, objectSelector = {} }: Pick<Webhook, 'namespaceSelector' | 'objectSelector'>,
   { id, object, oldObject }: AdmissionRequest,
   host: AdmissionHost,
 ): Promise<boolean> {

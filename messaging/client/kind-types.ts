@@ -6,6 +6,7 @@ import type { ConfigMap } from '../../schemas/config-map.ts';
 import type { CustomResourceDefinition } from '../../schemas/custom/definition.ts';
 import type { DisruptionBudget } from '../../schemas/disruption-budget.ts';
 import type { Event } from '../../schemas/event.ts';
+import type { AdmissionPolicy, AdmissionPolicyBinding } from '../../schemas/extension/admission-policy.ts';
 import type { APIService } from '../../schemas/extension/api-service.ts';
 import type { WebhookConfiguration } from '../../schemas/extension/webhook-configuration.ts';
 import type { Lease } from '../../schemas/lease.ts';
@@ -79,6 +80,8 @@ export interface Kinds {
   services: Service;
   statefulsets: StatefulSet;
   storageclasses: StorageClass;
+  validatingadmissionpolicies: AdmissionPolicy;
+  validatingadmissionpolicybindings: AdmissionPolicyBinding;
   validatingwebhookconfigurations: WebhookConfiguration;
   volumesnapshotclasses: SnapshotClass;
   volumesnapshotcontents: SnapshotContent;

@@ -17,16 +17,23 @@ import { checkClientConfig, checkReviewVersions, clientConfig, HTTPS_PORT } from
 const MAX_CONDITIONS = 64;
 const BY_NAME = { listType: 'map', mergeKey: 'name' } as const;
 
-const rule = struct(
-  'RuleWithOperations',
-  {
-    apiGroups: list(text),
-    apiVersions: list(text),
-    operations: list(choice('*', 'CONNECT', 'CREATE', 'DELETE', 'UPDATE')),
-    resources: meta(list(text), 'Such as pods, pods/status, * (no subresources) or */*.'),
-  },
-  { scope: choice('*', 'Cluster', 'Namespaced') },
+export const RULE_FIELDS = {
+  apiGroups: list(text),
+  apiVersions: list(text),
+  operations: list(choice('*', 'CONNECT', 'CREATE', 'DELETE', 'UPDATE')),
+  resources: meta(list(text), 'Such as pods, pods/status, * (no subresources) or */*.'),
+};
+export const RULE_SCOPE = { scope: choice('*', 'Cluster', 'Namespaced') };
+const rule = struct('RuleWithOperations', RULE_FIELDS, RULE_SCOPE);
+
+export const matchConditions = meta(
+  list(struct('MatchCondition', { name: text, expression: text }, {})),
+  BY_NAME,
 );
+export const matchPolicy = meta(choice('Equivalent', 'Exact'), {
+  description: 'Whether a rule matches other versions of its resource.',
+  default: 'Equivalent',
+});
 
 const required = {
   admissionReviewVersions: list(text),
@@ -39,11 +46,8 @@ const optional = {
     description: 'What a failed call means for the request.',
     default: 'Fail',
   }),
-  matchConditions: meta(list(struct('MatchCondition', { name: text, expression: text }, {})), BY_NAME),
-  matchPolicy: meta(choice('Equivalent', 'Exact'), {
-    description: 'Whether a rule matches other versions of its resource.',
-    default: 'Equivalent',
-  }),
+  matchConditions,
+  matchPolicy,
   namespaceSelector: labelSelector,
   objectSelector: labelSelector,
   rules: list(rule),
@@ -135,11 +139,7 @@ function checkWebhook(hook: Webhook, path: string, findings: Findings): void {
   checkReviewVersions(hook.admissionReviewVersions, `${path}.admissionReviewVersions`, findings);
   checkLabelSelector(hook.namespaceSelector, `${path}.namespaceSelector`, findings);
   checkLabelSelector(hook.objectSelector, `${path}.objectSelector`, findings);
-  for (const [index, one] of rules.entries()) {
-    for (const field of ['apiGroups', 'apiVersions', 'operations', 'resources'] as const) {
-      if (!one[field]?.length) findings.required(`${path}.rules[${index}].${field}`);
-    }
-  }
+  checkRules(rules, `${path}.rules`, findings);
   if (matchConditions.length > MAX_CONDITIONS)
     findings.tooMany(`${path}.matchConditions`, matchConditions.length, MAX_CONDITIONS);
   else if (matchConditions.length > 0)
@@ -156,4 +156,16 @@ function checkWebhook(hook: Webhook, path: string, findings: Findings): void {
         }
       }
     });
+}
+
+export function checkRules(
+  rules: readonly WebhookRule[] | undefined,
+  path: string,
+  findings: Findings,
+): void {
+  for (const [index, one] of (rules ?? []).entries()) {
+    for (const field of ['apiGroups', 'apiVersions', 'operations', 'resources'] as const) {
+      if (!one[field]?.length) findings.required(`${path}[${index}].${field}`);
+    }
+  }
 }

@@ -6,6 +6,7 @@ import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
 import { RoleBinding } from '../../access/roles.ts';
+import { ADMISSION_POLICIES } from '../../extension/policies.ts';
 import { WEBHOOK_CONFIGURATIONS } from '../../extension/webhooks.ts';
 import { Host } from '../../kernel/host.ts';
 import type { HostOptions } from '../../kernel/host-options.ts';
@@ -54,6 +55,7 @@ export async function startKindHosts({
       const known = [
         ...KINDS.map(passiveActor),
         ...WEBHOOK_CONFIGURATIONS,
+        ...ADMISSION_POLICIES,
         RoleBinding,
         ResourceQuota,
         definition,

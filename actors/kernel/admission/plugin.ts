@@ -18,6 +18,7 @@ export interface AdmissionHost {
   readonly cluster: string;
   readonly view: View;
   readonly bucket: Bucket;
+  readonly registry: { readonly all: readonly { readonly kind: Kind }[] };
   /** Records Kubernetes Events. */
   readonly notes: Notes;
   /** Do not ask the actor that is being written: its mailbox waits for the plugin. */

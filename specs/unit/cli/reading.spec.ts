@@ -235,6 +235,8 @@ test('api-resources', async () => {
     'persistentvolumes',
     'priorityclasses.scheduling.k8s.io',
     'storageclasses.storage.k8s.io',
+    'validatingadmissionpolicies.admissionregistration.k8s.io',
+    'validatingadmissionpolicybindings.admissionregistration.k8s.io',
     'validatingwebhookconfigurations.admissionregistration.k8s.io',
     'volumesnapshotclasses.snapshot.storage.k8s.io',
     'volumesnapshotcontents.snapshot.storage.k8s.io',

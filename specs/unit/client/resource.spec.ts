@@ -57,6 +57,8 @@ test('every built-in kind has a handle, which accepts the type from kubernetes-t
     podtemplates: {} as core.PodTemplate,
     replicationcontrollers: {} as core.ReplicationController,
     mutatingwebhookconfigurations: {} as MutatingWebhookConfiguration,
+    validatingadmissionpolicies: {},
+    validatingadmissionpolicybindings: {},
     validatingwebhookconfigurations: {} as ValidatingWebhookConfiguration,
     endpoints: {} as core.Endpoints,
     endpointslices: {} as discovery.EndpointSlice,
