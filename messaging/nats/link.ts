@@ -260,8 +260,7 @@ export class Link {
     // No instanceof: a borrowed connection may come from another copy of the client package.
     const { operation, subject } = error as PermissionViolationError;
     if (operation === 'publish') {
-      const hint = this.credential ? ". This needs an administrator's credential, not a limited one." : '';
-      const denial = forbidden('publish', subject, hint);
+      const denial = forbidden('publish', subject, this.credential && limitedHint(subject, this.credential));
       this.#mux.fail(subject, denial);
       for (const listener of [...this.#denialListeners]) listener(subject, denial);
     }
@@ -301,4 +300,11 @@ function requestFailure(subject: string, why: unknown, timeoutMs: number): unkno
     default:
       return why;
   }
+}
+
+/** A limited credential may publish to all of its own subjects, but only in its own cluster. */
+function limitedHint(subject: string, credential: string): string {
+  return subject.includes(`.user.${credential}.`)
+    ? '. Check the name of the cluster.'
+    : ". This needs an administrator's credential, not a limited one.";
 }

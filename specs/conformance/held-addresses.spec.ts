@@ -158,12 +158,14 @@ describeReal('the real side', () => {
     await world.run('ip', ['address', 'add', `${OTHER}/32`, 'dev', 'up0']);
     const other = real('troupe999999999');
     await other.keep([ONE!]);
-    const before = (await world.run('ip', ['-4', 'address'])).stdout;
+    // The remaining lifetimes count down.
+    const addresses = async () => (await world.run('ip', ['-4', 'address'])).stdout.replace(/\d+sec/g, 'limited');
+    const before = await addresses();
     await real().keep([OTHER!]);
     const own = { from: 'outside', to: OTHER!, port: PORT } as const;
     expect(await world.ask(own)).toEqual([{ by: 'node', kept: true }]);
     await real().keep([]);
-    expect((await world.run('ip', ['-4', 'address'])).stdout).toBe(before);
+    expect(await addresses()).toBe(before);
     await other.keep([]);
     expect(await answers(ONE!)).toBe(false);
   });

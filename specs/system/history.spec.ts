@@ -57,7 +57,8 @@ describe.each([
     expect((await api('apply.configmaps.default.yaml', `${yaml}---\n${yaml}`)).message).toContain(
       '2 objects',
     );
-    expect((await api('apply.configmaps.default.yaml', `${yaml}  a: twice`)).message).toContain('line 8');
+    expect((await api('apply.configmaps.default.yaml', `${yaml}  a: twice`)).data.a).toBe('twice');
+    expect((await api('apply.configmaps.default.yaml', `${yaml}  b: [`)).message).toContain('line 8');
     expect((await api('apply.configmaps.default.yaml', yaml + '#'.repeat(300_000))).code).toBe(413);
   });
 
@@ -86,7 +87,7 @@ describe.each([
     expect(history.changes.at(-1)!.type).toBe('DELETED');
     const text = await troupe('history pod/web');
     expect(text).toMatch(
-      /ADDED {2}create {2}\[placing.*-> bound.*phase: "Pending" -> "Running".*MODIFIED {2}delete/s,
+      /ADDED {2}create by admin {2}\[placing.*-> bound.*phase: "Pending" -> "Running".*MODIFIED {2}delete/s,
     );
     const since = history.changes[0]!.revision;
     expect((await cluster.history('pods', 'web', { since })).changes).toEqual(history.changes.slice(1));
