@@ -159,7 +159,8 @@ describeReal('the real side', () => {
     const other = real('troupe999999999');
     await other.keep([ONE!]);
     // The remaining lifetimes count down.
-    const addresses = async () => (await world.run('ip', ['-4', 'address'])).stdout.replace(/\d+sec/g, 'limited');
+    const addresses = async () =>
+      (await world.run('ip', ['-4', 'address'])).stdout.replace(/\d+sec/g, 'limited');
     const before = await addresses();
     await real().keep([OTHER!]);
     const own = { from: 'outside', to: OTHER!, port: PORT } as const;

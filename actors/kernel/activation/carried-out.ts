@@ -2,11 +2,14 @@
 // deleted, as far back as the bucket keeps what was stored of them. Without it a request that comes again would undo a
 // later one, or make anew what was deleted, whichever host it comes to.
 import { HEADER } from '../../../messaging/envelope.ts';
+import { idOfKey } from '../../../messaging/identity.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import { notFound } from '../api/verbs.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { type ActorRecord, decodeRecord, presentRecord } from '../store/record.ts';
 import type { Answer, Mail } from './mailbox.ts';
+import { asRepeated } from './retry-errors.ts';
 
 /** Events that make an object where there is none. */
 const CREATIONS: ReadonlySet<string> = new Set(['object.create', 'object.apply']);
@@ -31,11 +34,16 @@ export function storedAnswer(
   return { ok: true, value, headers: { [HEADER.result]: result } };
 }
 
-/** For a key whose object was deleted. Throws CONFLICT when the message would make anew what it has made before. */
-export async function checkFormer(bucket: Bucket, key: string, { event, id }: Mail): Promise<void> {
-  if (!CREATIONS.has(event.type)) return;
+/**
+ * For a key whose object was deleted. Throws CONFLICT when the message would create the object a second time, and
+ * NOT_FOUND with `repeated`, which clients take for success, when it is the client's request that deleted it.
+ */
+export async function checkFormer(bucket: Bucket, key: string, { event, id, from }: Mail): Promise<void> {
+  const isDeletion = event.type === 'object.delete' && from === 'api';
+  if (!isDeletion && !CREATIONS.has(event.type)) return;
   const former = await bucket.history(key);
   if (!former.some((entry) => hasHeard(entry, id))) return;
+  if (isDeletion) throw asRepeated(notFound(idOfKey(key)));
   throw new TroupeError('CONFLICT', `"${key}" was created by this request and has since been deleted`);
 }
 

@@ -14,3 +14,11 @@ export function unstored(key: string, cause: unknown, isUnsure: boolean): Troupe
 export function moved(key: string): TroupeError {
   return new TroupeError('UNAVAILABLE', `"${key}" has moved to another host`);
 }
+
+/** Marks a refusal that may be the result of an earlier attempt of the same request. */
+export function asRepeated(error: TroupeError): TroupeError {
+  return new TroupeError(error.code, error.message, {
+    details: { ...error.details, repeated: true },
+    cause: error,
+  });
+}

@@ -7,6 +7,7 @@ import type { Subjects } from '../../../messaging/subjects.ts';
 import { userHeader } from '../../../messaging/user-header.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { asRepeated } from '../activation/retry-errors.ts';
 import { backOff, type KernelLimits } from '../limits.ts';
 
 export interface RouterOptions {
@@ -53,8 +54,14 @@ export class Router {
     const { subjects, limits } = this.options;
     const mailbox = this.options.isHosted?.(id.plural) ? subjects.hosted(id.plural).mailbox : subjects.mail;
     const subject = mailbox(shardOf(id, limits.shards), id);
-    const message = await this.repeat(subject, encode(event), sender, keyOf(id));
-    return { value: answerOf(message), headers: message.headers };
+    const attempts = { isUnsure: false };
+    const message = await this.repeat(subject, encode(event), sender, keyOf(id), attempts);
+    try {
+      return { value: answerOf(message), headers: message.headers };
+    } catch (error) {
+      // An attempt whose reply was lost may have deleted the object.
+      throw attempts.isUnsure && hasCode(error, 'NOT_FOUND') ? asRepeated(error) : error;
+    }
   }
 
   /** Asks a node's agent. */
@@ -63,7 +70,13 @@ export class Router {
     return answerOf(await this.repeat(subject, encode(body), sender, `node "${node}"`));
   }
 
-  private async repeat(subject: string, data: Uint8Array, sender: Sender, who: string): Promise<Message> {
+  private async repeat(
+    subject: string,
+    data: Uint8Array,
+    sender: Sender,
+    who: string,
+    attempts = { isUnsure: false },
+  ): Promise<Message> {
     const { bus, clock, limits, newId } = this.options;
     const withinMs = sender.withinMs ?? limits.askMs;
     const until = clock.monotonic() + withinMs;
@@ -94,6 +107,7 @@ export class Router {
         if (isAnswered || isLast()) return message;
       } catch (error) {
         if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
+        attempts.isUnsure ||= error.code === 'TIMEOUT';
         // Who may have heard it is not asked again in its name.
         const isOver = isLast() || (sender.isPatient && hasCode(error, 'TIMEOUT'));
         if (isOver) throw unanswered(error, who, withinMs);

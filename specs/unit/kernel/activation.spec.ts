@@ -1,5 +1,7 @@
 // The heart of the kernel under trouble: lost replies, stale owners, floods, machines that throw. One host (or two that
 // both believe to own), a counting actor, a clock that moves only when told.
+import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
+import { Router } from '../../../actors/kernel/sharding/router.ts';
 import { asTroupeError, decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
@@ -76,6 +78,29 @@ test('an object that was gone before its deletion could be acknowledged was dele
     },
   };
   expect(await send('object.delete')).toMatchObject({ metadata: { deletionTimestamp: expect.any(String) } });
+});
+
+test('a deletion that is sent again after the object has gone is recognised', async () => {
+  const { send } = await started();
+  const remove = (id: string) => send('object.delete', { [HEADER.id]: id, [HEADER.from]: 'api' });
+  await send('object.patch', {}, { metadata: { finalizers: ['example.com/kept'] } });
+  await remove('first');
+  await send('object.patch', {}, { metadata: { finalizers: null } });
+  expect(await remove('first')).toMatchObject({ code: 404, details: { repeated: true } });
+  expect((await remove('other')).details).toEqual({ name: 'c', kind: 'counters', troupeCode: 'NOT_FOUND' });
+});
+
+test('a host whose deletion got no reply says that its next attempt is a repetition', async () => {
+  const { world, bus } = await started();
+  const router = new Router({ bus, clock: world.clock, subjects, limits: KERNEL_LIMITS, newId: () => 'm' });
+  let replies = 0;
+  world.network.faults = {
+    onMessage: (_from, to) => (to === 'client' && replies++ === 0 ? 'drop' : 'deliver'),
+  };
+  const remove = () =>
+    world.clock.until(router.ask(id, { type: 'object.delete' }, { from: 'api' }).catch((error) => error));
+  expect(await remove()).toMatchObject({ code: 'NOT_FOUND', details: { repeated: true } });
+  expect((await remove()).details.repeated).toBeUndefined();
 });
 
 test('a leader that refuses all after a write that it cannot complete makes no conflict: it is to be asked again', async () => {
