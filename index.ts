@@ -28,6 +28,7 @@ export { startNatsServer } from './daemon/nats-server/index.ts';
 export { Cluster, type ClusterOptions, type NatsTarget, startCluster } from './library/cluster.ts';
 export type { ActiveFault, ClusterFaults } from './library/cluster-faults.ts';
 export { type ConnectOptions, connect, type HostKindsOptions, hostKinds } from './library/connect.ts';
+export type { Dashboard, DashboardClient, DashboardOptions } from './library/dashboard-client.ts';
 export type { Logger } from './library/logger.ts';
 export { type SimulatedNodeOptions, simulatedDrivers, startSimulatedNode } from './library/simulated-node.ts';
 export type { ActorRef, TypedKind } from './messaging/client/handle.ts';

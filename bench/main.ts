@@ -53,6 +53,8 @@ const BENCHES: Readonly<Record<string, () => Promise<Figure[]>>> = {
   'join-time': joinTime,
   'host-memory-10k': hostMemory,
   soak,
+  // It needs playwright-core, which the installed package lacks.
+  dashboard: async () => (await import('./dashboard.ts')).dashboard(),
   telemetry: telemetryCost,
   'sim-kernel': simKernel,
   'sim-sample': simSample,

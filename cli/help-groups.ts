@@ -14,6 +14,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'port-forward',
     'history',
     'why',
+    'dashboard',
     'top',
     'events',
     'facts',

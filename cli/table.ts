@@ -139,6 +139,11 @@ export const COMMANDS: readonly CommandRow[] = [
     load: () => import('./commands/why.ts'),
   },
   {
+    name: 'dashboard',
+    about: 'Serve a read-only web page that shows the actors at work',
+    load: () => import('./commands/dashboard.ts'),
+  },
+  {
     name: 'top',
     about: 'Show CPU and memory usage of pods or nodes',
     load: () => import('./commands/top.ts'),

@@ -2,14 +2,12 @@
 export const THEME_CSS = `
 :root {
   color-scheme: light dark;
-  --page: #f5f6f8; --card: #fff; --text: #1b2230; --muted: #5b6577; --line: #dfe3ea; --on-tone: #fff;
-  --good: #217a52; --bad: #c4302b; --warn: #9a6200; --idle: #697386; --fault: #6d45c2; --action: #2264bd;
-}
-@media (prefers-color-scheme: dark) {
-  :root {
-    --page: #11151c; --card: #1a202b; --text: #e4e8f0; --muted: #9ba6b9; --line: #303949; --on-tone: #11151c;
-    --good: #58c291; --bad: #ff8078; --warn: #e5b04f; --idle: #98a3b6; --fault: #b69bf5; --action: #79aff7;
-  }
+  --page: light-dark(#f5f6f8, #11151c); --card: light-dark(#fff, #1a202b);
+  --text: light-dark(#1b2230, #e4e8f0); --muted: light-dark(#5b6577, #9ba6b9);
+  --line: light-dark(#dfe3ea, #303949); --on-tone: light-dark(#fff, #11151c);
+  --good: light-dark(#217a52, #58c291); --bad: light-dark(#c4302b, #ff8078);
+  --warn: light-dark(#9a6200, #e5b04f); --idle: light-dark(#697386, #98a3b6);
+  --fault: light-dark(#6d45c2, #b69bf5); --action: light-dark(#2264bd, #79aff7);
 }
 * { box-sizing: border-box; }
 body { margin: 0; background: var(--page); color: var(--text); font: 14px/1.5 system-ui, sans-serif; }

@@ -14,6 +14,7 @@ import { scrape } from '../messaging/telemetry/scrape.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { ClusterFaults, type Member } from './cluster-faults.ts';
 import { type ClusterOptions, checkClusterOptions } from './cluster-options.ts';
+import { DashboardClient } from './dashboard-client.ts';
 import { traceOf, warningHandler } from './logger.ts';
 import { scopedClock } from './scoped-clock.ts';
 import { type SimulatedNode, startSimulatedNode } from './simulated-node.ts';
@@ -33,16 +34,19 @@ interface Parts {
   readonly faults?: ClusterFaults;
   readonly time?: VirtualTime;
   readonly kubeconfigPath?: string;
+  /** Opens another connection, which closes with the cluster. */
+  readonly worldOf?: (name: string) => Promise<World>;
 }
 
 /** A running cluster. It is also a {@link Client} of that cluster. */
-export class Cluster extends Client {
+export class Cluster extends DashboardClient {
   readonly hosts: readonly RunningHost[];
   /** The simulated nodes. Empty with `runtime: 'containerd'`. */
   readonly nodes: readonly SimulatedNode[];
   override readonly clock: Clock;
   readonly #parts: Parts;
   #closed: Promise<void> | undefined;
+  #reader: Promise<Client> | undefined;
 
   constructor(client: ClientOptions, parts: Parts) {
     super({ ...client, ...parts.time?.clientPorts(client.bus) });
@@ -81,6 +85,16 @@ export class Cluster extends Client {
   metrics(name: string): Promise<string> {
     const isHost = this.hosts.some(({ kernel }) => kernel.name === name);
     return scrape(this.door.requester, isHost ? 'host' : 'node', name);
+  }
+
+  /** It has its own connection, because this client's requests would move virtual time. */
+  protected override async dashboardReader(): Promise<Client> {
+    this.#reader ??= this.#parts.worldOf?.('dashboard').then((world) => {
+      const reader = new Client({ ...world, cluster: this.cluster });
+      this.#parts.closers.push(() => reader.close());
+      return reader;
+    });
+    return this.#reader ?? this;
   }
 
   /** Stops nodes, hosts and connections in reverse start order. */
@@ -169,7 +183,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<Cluste
     const onWarning = warningHandler(trace, options.onWarning);
     return new Cluster(
       { ...(await worldOf('client')), cluster, onWarning, traceparent: tracing?.traceparent },
-      { ...members, faults, closers, time, kubeconfigPath },
+      { ...members, faults, closers, time, kubeconfigPath, worldOf },
     );
   } catch (error) {
     await closeAll({ closers, time }).catch(() => {});

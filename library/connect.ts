@@ -9,6 +9,7 @@ import { connectNats } from '../messaging/nats/index.ts';
 import type { Trace, World } from '../messaging/ports.ts';
 import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
+import { DashboardClient } from './dashboard-client.ts';
 import { type Logger, traceOf, warningHandler } from './logger.ts';
 import { type NatsTarget, resolveTarget } from './nats-target.ts';
 import { applicationTracing } from './tracing.ts';
@@ -43,7 +44,7 @@ export interface HostKindsOptions extends ConnectOptions {
  * for await (const fact of cluster.facts()) console.log(fact.type, fact.subject);
  * ```
  */
-export async function connect(options: ConnectOptions = {}): Promise<Client> {
+export async function connect(options: ConnectOptions = {}): Promise<DashboardClient> {
   const { world, cluster, onWarning, close } = await open(options);
   const tracing = await applicationTracing(cluster, world.trace);
   return new ConnectedClient({ ...world, cluster, onWarning, traceparent: tracing?.traceparent }, close);
@@ -61,7 +62,11 @@ export async function connect(options: ConnectOptions = {}): Promise<Client> {
  * await cluster.actor(Order, 'default/first').apply({ cents: 1200, payWithinSeconds: 900 });
  * ```
  */
-export async function hostKinds({ definitions, name: given, ...target }: HostKindsOptions): Promise<Client> {
+export async function hostKinds({
+  definitions,
+  name: given,
+  ...target
+}: HostKindsOptions): Promise<DashboardClient> {
   if (!definitions?.length || !definitions.every((definition) => definition?.crd)) {
     throw new TroupeError('INVALID', 'hostKinds: definitions must list one or more results of defineKind');
   }
@@ -105,7 +110,7 @@ async function open({
   };
 }
 
-class ConnectedClient extends Client {
+class ConnectedClient extends DashboardClient {
   readonly #disconnect: () => Promise<void>;
 
   constructor(options: ConstructorParameters<typeof Client>[0], disconnect: () => Promise<void>) {

@@ -23,7 +23,7 @@ export const TOOLS = {
 export async function ensureBuilt(root) {
   const stampFile = join(root, 'dist', '.built');
   const digest = sourcesDigest(root);
-  const complete = ['index.js', 'bin/main.js', 'lib/index.js', 'types'].every((path) =>
+  const complete = ['index.js', 'bin/main.js', 'lib/index.js', 'web/main.js', 'types'].every((path) =>
     existsSync(join(root, 'dist', path)),
   );
   if (complete && existsSync(stampFile) && readFileSync(stampFile, 'utf8') === digest) return true;

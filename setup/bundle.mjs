@@ -1,4 +1,5 @@
-// Bundles the command into dist/bin and the library into dist/lib. See docs/decisions/0045.
+// Bundles the command into dist/bin, the library into dist/lib and the dashboard's page into dist/web.
+// See docs/decisions/0045.
 import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -21,8 +22,29 @@ const __defer = (load, loaded) => new Proxy({}, { get: (_, name) => (loaded ??= 
 export async function bundle(root) {
   // esbuild is missing until the dependencies are installed.
   const { build, stop } = await import('esbuild');
-  await Promise.all([bundleCommand(root, build), bundleLibrary(root, build)]);
+  await Promise.all([bundleCommand(root, build), bundleLibrary(root, build), bundlePage(root, build)]);
   await stop();
+}
+
+/** The packages whose code is in the page. */
+const IN_PAGE = ['@dagrejs/dagre', '@dagrejs/graphlib', 'fp-ts', 'preact'];
+
+async function bundlePage(root, build) {
+  const outdir = join(root, 'dist/web');
+  await build({
+    ...SHARED,
+    absWorkingDir: root,
+    entryPoints: ['main.tsx', 'main.css', 'index.html', 'icon.svg'].map((name) => `dashboard/app/${name}`),
+    outdir,
+    platform: 'browser',
+    target: 'es2022',
+    format: 'esm',
+    minify: true,
+    legalComments: 'none',
+    loader: { '.html': 'copy', '.svg': 'copy' },
+  });
+  const license = (name) => `${name}\n\n${readFileSync(join(root, 'node_modules', name, 'LICENSE'), 'utf8')}`;
+  writeFileSync(join(outdir, 'LICENSES.txt'), IN_PAGE.map(license).join('\n\n'));
 }
 
 async function bundleCommand(root, build) {

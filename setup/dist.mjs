@@ -6,11 +6,16 @@ import { filesUnder, sourceRoots } from './tree.mjs';
 
 const COMPILED = /\.(js|js\.map|d\.ts)$/;
 /** Written by bundle.mjs. */
-const BUNDLED = /^(bin\/|lib\/|types\/package\.json$)/;
+const BUNDLED = /^(bin\/|lib\/|web\/|types\/package\.json$)/;
+
+/** Only its bundle is shipped. */
+const PAGE = 'dashboard/app/';
 
 /** Completes `dist` after a compilation. */
 export function completeDist(root) {
-  const sources = sourceRoots(root).flatMap((path) => filesUnder(root, path));
+  const sources = sourceRoots(root)
+    .flatMap((path) => filesUnder(root, path))
+    .filter((path) => !path.startsWith(PAGE));
   const assets = [...sources.filter((path) => !/\.tsx?$/.test(path)), 'setup/debian.json'];
   const wanted = new Set(sources.map((path) => path.replace(/\.tsx$/, '.ts')));
   for (const path of filesUnder(root, 'dist').map((file) => file.slice('dist/'.length))) {

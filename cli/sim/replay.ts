@@ -1,6 +1,6 @@
 // `troupe sim replay`: repeats the run in a replay file and compares its trace with the recorded one.
 import { readFile } from 'node:fs/promises';
-import type { ReplayFile } from '../../lab/engine/result.ts';
+import type { ReplayFile, SimResult } from '../../lab/engine/result.ts';
 import { singleRunReport } from '../../lab/reports/build.ts';
 import type { Report } from '../../lab/reports/report.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -11,8 +11,19 @@ import type { RunFlags } from './flags.ts';
 import { WorkerPool } from './worker-pool.ts';
 
 export async function replayFile(session: Session, path: string, flags: RunFlags): Promise<Report> {
-  const { io, clock } = session;
-  const startedAt = clock.monotonic();
+  const startedAt = session.clock.monotonic();
+  const { file, result } = await repeatRun(session, path, flags);
+  if (!result.divergence) session.warn('The trace matches the recording.');
+  const elapsedMs = session.clock.monotonic() - startedAt;
+  return singleRunReport(result, { scenario: file.scenario, world: 'simulation', elapsedMs, warnings: [] });
+}
+
+export async function repeatRun(
+  { io, clock }: Session,
+  path: string,
+  flags: Pick<RunFlags, 'module'>,
+  record?: boolean,
+): Promise<{ file: ReplayFile; result: SimResult }> {
   const file = await readReplay(path);
   const needed = [...file.requires.kinds, ...file.requires.invariants];
   if (needed.length > 0 && !flags.module)
@@ -20,14 +31,12 @@ export async function replayFile(session: Session, path: string, flags: RunFlags
   await using pool = new WorkerPool(1, flags.module ?? [], io);
   const progress = new Progress(io.stderr, clock).step('replaying');
   const [result] = await pool
-    .map([file], (_, run) => run({ type: 'replay', file }))
+    .map([file], (_, run) => run({ type: 'replay', file, record }))
     .catch((error: unknown) => {
       throw error instanceof TroupeError ? new UsageError(`${path}: ${error.message}`) : error;
     })
     .finally(() => progress.done());
-  if (!result!.divergence) session.warn('The trace matches the recording.');
-  const elapsedMs = clock.monotonic() - startedAt;
-  return singleRunReport(result!, { scenario: file.scenario, world: 'simulation', elapsedMs, warnings: [] });
+  return { file, result: result! };
 }
 
 async function readReplay(path: string): Promise<ReplayFile> {

@@ -13,7 +13,7 @@ export type Task =
       readonly scenario: Scenario;
       readonly seed: Seed;
     }
-  | { readonly type: 'shrink' | 'replay'; readonly file: ReplayFile };
+  | { readonly type: 'shrink' | 'replay'; readonly file: ReplayFile; readonly record?: boolean };
 
 export type TaskReply =
   | { readonly result: SimResult }
@@ -24,7 +24,7 @@ const setup = moduleLoader(workerData as string[]);
 
 async function perform(task: Task): Promise<TaskReply> {
   try {
-    if ('file' in task) return { result: await lab[task.type](task.file, { setup }) };
+    if ('file' in task) return { result: await lab[task.type](task.file, { setup, record: task.record }) };
     const { type, ...options } = task;
     return { result: await lab[type]({ ...options, setup }) };
   } catch (error) {

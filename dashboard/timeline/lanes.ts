@@ -1,18 +1,6 @@
 // Arranges the result of a run as the lanes of a timeline.
-import type { PodState, RunResult, Span, StepResult } from '../../lab/engine/result.ts';
-
-export type Tone = 'good' | 'bad' | 'warn' | 'idle' | 'fault' | 'action';
-
-export interface Lane {
-  readonly label: string;
-  readonly detail?: string;
-  readonly bars: readonly (Span & { readonly label: string; readonly tone: Tone })[];
-}
-
-export interface LaneGroup {
-  readonly title: string;
-  readonly lanes: readonly Lane[];
-}
+import type { PodState, RunResult, StepResult } from '../../lab/engine/result.ts';
+import type { Lane, LaneGroup, Tone } from '../model/lanes.ts';
 
 const POD_STATES: Readonly<Record<PodState, { label: string; tone: Tone }>> = {
   Pending: { label: 'Pending', tone: 'warn' },

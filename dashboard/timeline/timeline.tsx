@@ -1,19 +1,23 @@
 // A timeline of labelled bars in lanes. It has no state, so it renders the same on a server and in a browser.
 import type { VNode } from 'preact';
+import type { Lane, LaneGroup, Tone } from '../model/lanes.ts';
 import { ticksUntil, timeLabel } from './axis.ts';
-import type { Lane, LaneGroup, Tone } from './lanes.ts';
 
 export interface TimelineProps {
   readonly groups: readonly LaneGroup[];
   readonly endMs: number;
-  /** A vertical line, such as the moment of a violation or a playback position. */
+  /** A vertical line, such as the moment of a violation. */
   readonly marker?: { readonly atMs: number; readonly label: string };
+  /** The time that the dashboard shows. */
+  readonly cursorMs?: number;
+  /** Prints a point of the axis. Default: as a duration. */
+  readonly labelAt?: (ms: number) => string;
 }
 
 /** Converts a time to a CSS percentage of the width. */
 type Scale = (ms: number) => string;
 
-export function Timeline({ groups, endMs, marker }: TimelineProps): VNode {
+export function Timeline({ groups, endMs, marker, cursorMs, labelAt = timeLabel }: TimelineProps): VNode {
   const scale: Scale = (ms) => `${((100 * Math.max(0, ms)) / Math.max(1, endMs)).toFixed(3)}%`;
   return (
     <div class="scroll">
@@ -21,9 +25,10 @@ export function Timeline({ groups, endMs, marker }: TimelineProps): VNode {
         <div class="timeline-grid">
           {ticksUntil(endMs).map((ms) => (
             <div key={ms} class="timeline-tick" style={{ left: scale(ms) }}>
-              <span>{timeLabel(ms)}</span>
+              <span>{labelAt(ms)}</span>
             </div>
           ))}
+          {cursorMs !== undefined && <div class="timeline-cursor" style={{ left: scale(cursorMs) }} />}
           {marker && (
             <div class="timeline-marker" style={{ left: scale(marker.atMs) }}>
               <span>{`${marker.label} at ${timeLabel(marker.atMs)}`}</span>
@@ -34,7 +39,7 @@ export function Timeline({ groups, endMs, marker }: TimelineProps): VNode {
           <section key={title} aria-label={title}>
             <h4>{title}</h4>
             {lanes.map((lane, index) => (
-              <LaneRow key={index} lane={lane} scale={scale} />
+              <LaneRow key={index} lane={lane} scale={scale} labelAt={labelAt} />
             ))}
           </section>
         ))}
@@ -44,11 +49,20 @@ export function Timeline({ groups, endMs, marker }: TimelineProps): VNode {
   );
 }
 
-function LaneRow({ lane, scale }: { readonly lane: Lane; readonly scale: Scale }): VNode {
+function LaneRow({
+  lane,
+  scale,
+  labelAt,
+}: {
+  readonly lane: Lane;
+  readonly scale: Scale;
+  readonly labelAt: Scale;
+}): VNode {
   return (
     <div class="timeline-lane">
       <div class="timeline-label" title={`${lane.label} ${lane.detail ?? ''}`.trim()}>
-        {lane.label} <span class="muted">{lane.detail}</span>
+        {lane.href ? <a href={lane.href}>{lane.label}</a> : lane.label}{' '}
+        <span class="muted">{lane.detail}</span>
       </div>
       <div class="timeline-track">
         {lane.bars.map(({ startMs, endMs, label, tone }, index) => (
@@ -56,7 +70,7 @@ function LaneRow({ lane, scale }: { readonly lane: Lane; readonly scale: Scale }
             key={index}
             class="timeline-bar"
             data-tone={tone}
-            title={`${label} from ${timeLabel(startMs)} to ${timeLabel(endMs)}`}
+            title={`${label} from ${labelAt(startMs)} to ${labelAt(endMs)}`}
             style={{ left: scale(startMs), width: scale(endMs - startMs) }}
           >
             <span>{`${label}, ${timeLabel(endMs - startMs)}`}</span>
@@ -91,6 +105,7 @@ export const TIMELINE_CSS = `
 .timeline-tick { position: absolute; height: 100%; border-left: 1px solid var(--line); }
 .timeline-tick span { position: absolute; top: -19px; translate: -50%; color: var(--muted); }
 .timeline-marker { position: absolute; z-index: 3; height: 100%; border-left: 2px solid var(--bad); }
+.timeline-cursor { position: absolute; z-index: 4; height: 100%; border-left: 2px solid var(--text); }
 .timeline-marker span { position: absolute; top: 3px; right: 8px; color: var(--bad); background: var(--card); }
 .timeline-lane { display: grid; grid-template-columns: var(--labels) 1fr; height: 24px; font-size: 13px; }
 .timeline-lane:hover { background: var(--page); }

@@ -129,6 +129,8 @@ export type TraceEvent = { readonly step: number; readonly atMs: number } & (
       readonly from: string;
       readonly to: string;
       readonly subject: string;
+      /** The `Troupe-From` header, such as the key of an actor. */
+      readonly sender?: string;
       /** The type of the event in a message to an actor. */
       readonly event?: string;
       readonly fate: 'delivered' | 'dropped' | 'duplicated';

@@ -78,7 +78,8 @@ export class SimTrace {
     const id = headers[HEADER.id];
     const event = subject.includes('.mail.') ? eventTypeOf(data) : undefined;
     if (id !== undefined && fate !== 'dropped') this.#causes.set(id, step);
-    this.events.push({ step, atMs, type: 'message', from, to, subject, event, fate, delayMs });
+    const sender = headers[HEADER.from];
+    this.events.push({ step, atMs, type: 'message', from, to, subject, sender, event, fate, delayMs });
   }
 
   commit({ key, value, revision }: Entry, record: ActorRecord | undefined, label: string): void {

@@ -1,23 +1,7 @@
-// Starts headless Chromium, from PATH or from the CHROMIUM variable.
-import { existsSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
+// Opens pages in Chromium, and collects their errors and requests.
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 
-const FLAGS = [
-  '--disable-gpu',
-  '--disable-quic',
-  '--no-first-run',
-  '--disable-background-networking',
-  '--disable-component-update',
-  '--disable-sync',
-];
-
-export function launchBrowser(): Promise<Browser> {
-  const candidates = (process.env.PATH ?? '').split(delimiter).map((folder) => join(folder, 'chromium'));
-  const executablePath = process.env.CHROMIUM ?? candidates.find(existsSync);
-  if (!executablePath) throw new Error('chromium is not on PATH: install it, or set CHROMIUM');
-  return chromium.launch({ executablePath, args: FLAGS });
-}
+export { launchBrowser } from '../../bench/chromium.ts';
 
 export interface OpenPage {
   readonly page: Page;

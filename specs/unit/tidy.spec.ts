@@ -13,6 +13,8 @@ const LAYERS = [
   'actors',
   'gateway',
   'daemon',
+  'dashboard/model',
+  'dashboard/server',
   'library',
   'lab',
   'dashboard',
@@ -49,6 +51,8 @@ const ADAPTERS = [
   'lab/registry/',
   'lab/machines/',
   'daemon/',
+  'dashboard/server/',
+  'dashboard/app/',
   'cli/',
   'gateway/server',
   'bench/',
@@ -204,7 +208,13 @@ test('a file opens with what it is for, and no word stands for nothing', () => {
 });
 
 test('no file is dead: each is imported, run, or a door', () => {
-  const doors = [/^index\.ts$/, /^cli\/main\.ts$/, /^bench\//, /^specs\/.*\.spec\.ts$/, /^cli\/commands\//];
+  const doors = [
+    /^index\.ts$/,
+    /^(cli|dashboard\/app)\/main\.tsx?$/,
+    /^bench\//,
+    /^specs\/.*\.spec\.ts$/,
+    /^cli\/commands\//,
+  ];
   const used = new Set(sources.flatMap(({ imports }) => imports));
   // A file that is run as a process of its own is named where it is started.
   const named = (path: string) =>

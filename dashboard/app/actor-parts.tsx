@@ -1,0 +1,113 @@
+// The parts that the Actor view and the map's side panel share.
+import type { ComponentChildren, VNode } from 'preact';
+import type { Line } from '../model/conversation.ts';
+import { stateLabel, toneOfState } from '../model/states.ts';
+import type { Actor } from './actor.ts';
+import { Empty, Loaded } from './notices.tsx';
+import { partyIn, timeText, usePage } from './page.ts';
+import { StatechartView } from './statechart.tsx';
+
+export function ActorTitle({
+  actor,
+  children,
+}: {
+  readonly actor: Actor;
+  readonly children?: ComponentChildren;
+}): VNode {
+  const page = usePage();
+  const item = actor.details.data?.item;
+  const { kind, name, namespace } = item ?? partyIn(page, actor.key);
+  const isMissing = actor.details.problem?.code === 'NOT_FOUND';
+  return (
+    <header class="title" data-health={item?.health ?? 'idle'}>
+      <div>
+        <small class="muted">{namespace ? `${kind} in ${namespace}` : kind}</small>
+        <h1>
+          {name}{' '}
+          {(item?.status || isMissing) && (
+            <span class="pill">
+              {item?.status ?? (page.route.at === undefined ? 'Does not exist' : 'Did not exist')}
+            </span>
+          )}
+        </h1>
+        {item?.reason && <p class="muted">{item.reason}</p>}
+      </div>
+      {children}
+    </header>
+  );
+}
+
+export function ActorChart({
+  actor,
+  isCompact,
+}: {
+  readonly actor: Actor;
+  readonly isCompact?: boolean;
+}): VNode {
+  return (
+    <Loaded result={actor.inspection}>
+      {({ owner }) =>
+        owner ? (
+          <StatechartView
+            chart={owner.statechart}
+            state={actor.state}
+            visited={actor.visited}
+            isCompact={isCompact}
+          />
+        ) : (
+          <Empty title="No host is running this actor">
+            {actor.state !== undefined && `Its stored state is ${stateLabel(actor.state)}. `}A kind from
+            defineKind needs its service to be running.
+          </Empty>
+        )
+      }
+    </Loaded>
+  );
+}
+
+export function Outcome({ line: { entered, error, state } }: { readonly line: Line }): VNode | null {
+  if (!entered && !error) return null;
+  return (
+    <span class="pill" data-health={error ? 'bad' : state === undefined ? 'idle' : toneOfState(state)}>
+      {error ?? entered}
+    </span>
+  );
+}
+
+/** Newest first. */
+export function MessageList({
+  actor,
+  lines,
+}: {
+  readonly actor: Actor;
+  readonly lines: readonly Line[];
+}): VNode {
+  const page = usePage();
+  if (lines.length === 0) return <p class="muted">No messages yet.</p>;
+  const peerText = ({ from, to, user, type }: Line): string => {
+    if (from === to) return type === 'timer' ? 'timer' : '';
+    const { kind, name } = partyIn(page, from === actor.key ? to : from);
+    const peer = from === 'api' ? (user ?? 'a client') : to === '' ? 'subscribers' : `${kind} ${name}`;
+    return `${from === actor.key ? 'to' : 'from'} ${peer}`;
+  };
+  return (
+    <ol class="messages" aria-label="Messages">
+      {lines.toReversed().map((line, index) => (
+        <li key={index} class={line.isDerived ? 'derived' : ''}>
+          <time>{timeText(page, line.atMs, true)}</time>
+          <code>{line.name}</code>
+          <span class="muted peer">{peerText(line)}</span>
+          <Outcome line={line} />
+        </li>
+      ))}
+    </ol>
+  );
+}
+
+export function NoSelection(): VNode {
+  return (
+    <Empty title="No object is selected">
+      Choose one on the <a href={usePage().href({ view: 'map' })}>map</a>.
+    </Empty>
+  );
+}

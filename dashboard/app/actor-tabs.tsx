@@ -1,0 +1,170 @@
+// The details of an actor: messages, YAML, Events, and a pod's logs and scheduling.
+import type { VNode } from 'preact';
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { PlacementReport } from '../../schemas/placement-report.ts';
+import type { EventRow } from '../model/protocol.ts';
+import { type Actor, POLL_MS } from './actor.ts';
+import { MessageList } from './actor-parts.tsx';
+import { urlOf } from './api.ts';
+import { Empty, Loaded } from './notices.tsx';
+import { timeText, usePage } from './page.ts';
+import { useQuery } from './query.ts';
+
+interface TabProps {
+  readonly actor: Actor;
+}
+
+const MAX_LINES = 200;
+const MAX_NODES = 100;
+
+const TABS = [
+  { id: 'messages', title: 'Messages', Content: Messages },
+  { id: 'yaml', title: 'YAML', Content: Yaml },
+  { id: 'events', title: 'Events', Content: Events, isPresentOnly: true },
+  { id: 'logs', title: 'Logs', Content: Logs, isPresentOnly: true, isForPods: true },
+  { id: 'why', title: 'Scheduling', Content: Scheduling, isPresentOnly: true, isForPods: true },
+];
+
+export function ActorTabs({ actor }: TabProps): VNode {
+  const { route, href, session } = usePage();
+  const isPod = actor.key.startsWith('pods.');
+  const isPresent = route.at === undefined && !session.run;
+  const tabs = TABS.filter(
+    ({ isForPods, isPresentOnly }) => (isPod || !isForPods) && (isPresent || !isPresentOnly),
+  );
+  const item = actor.details.data?.item;
+  const first = isPod && item?.health === 'bad' && !item.node ? 'why' : 'messages';
+  const current = tabs.find(({ id }) => id === (route.tab ?? first)) ?? tabs[0]!;
+  return (
+    <section class="card details">
+      <nav class="tabs" aria-label="Details">
+        {tabs.map(({ id, title }) => (
+          <a key={id} href={href({ tab: id })} aria-current={id === current.id ? 'page' : undefined}>
+            {title}
+          </a>
+        ))}
+      </nav>
+      <current.Content actor={actor} />
+    </section>
+  );
+}
+
+function Messages({ actor }: TabProps): VNode {
+  return <MessageList actor={actor} lines={actor.lines.slice(-MAX_LINES)} />;
+}
+
+function Yaml({ actor }: TabProps): VNode {
+  return <Loaded result={actor.details}>{({ yaml }) => <pre>{yaml}</pre>}</Loaded>;
+}
+
+function Events({ actor: { key } }: TabProps): VNode {
+  const page = usePage();
+  return (
+    <Loaded result={useQuery<EventRow[]>(urlOf('events', { key }), { everyMs: 2 * POLL_MS })}>
+      {(events) =>
+        events.length === 0 ? (
+          <Empty title="No Events">Events expire after one hour.</Empty>
+        ) : (
+          <table aria-label="Events">
+            <tbody>
+              {events.map(({ atMs, type, reason, message, count }, index) => (
+                <tr key={index} data-health={type === 'Warning' ? 'warn' : 'idle'}>
+                  <td>
+                    <time>{timeText(page, atMs)}</time>
+                  </td>
+                  <td class="status">{count > 1 ? `${reason} ×${count}` : reason}</td>
+                  <td>{message}</td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        )
+      }
+    </Loaded>
+  );
+}
+
+function Logs({ actor: { key, details } }: TabProps): VNode {
+  const containers = details.data?.containers ?? [];
+  const [chosen, setChosen] = useState<string>();
+  const [isPrevious, setIsPrevious] = useState(false);
+  const container = chosen ?? containers[0];
+  const url = container && urlOf('logs', { key, container, previous: isPrevious ? 1 : undefined });
+  const log = useQuery<string>(url, { everyMs: POLL_MS });
+  const box = useRef<HTMLPreElement>(null);
+  const isAtEnd = useRef(true);
+  useEffect(() => {
+    if (isAtEnd.current) box.current?.scrollTo(0, box.current.scrollHeight);
+  }, [log.data]);
+  const onScroll = ({
+    currentTarget: { scrollTop, clientHeight, scrollHeight },
+  }: {
+    currentTarget: Element;
+  }): void => {
+    isAtEnd.current = scrollTop + clientHeight >= scrollHeight - 4;
+  };
+  return (
+    <>
+      <div class="controls">
+        <select
+          aria-label="Container"
+          value={container}
+          onChange={({ currentTarget }) => setChosen(currentTarget.value)}
+        >
+          {containers.map((name) => (
+            <option key={name}>{name}</option>
+          ))}
+        </select>
+        <label>
+          <input type="checkbox" checked={isPrevious} onChange={() => setIsPrevious(!isPrevious)} /> Previous
+          instance
+        </label>
+      </div>
+      <Loaded result={url ? log : { problem: details.problem }}>
+        {(text) =>
+          text ? (
+            <pre ref={box} onScroll={onScroll}>
+              {text}
+            </pre>
+          ) : (
+            <Empty title="The log is empty" />
+          )
+        }
+      </Loaded>
+    </>
+  );
+}
+
+function Scheduling({ actor: { key, details } }: TabProps): VNode {
+  const report = useQuery<PlacementReport>(urlOf('why', { key }), {
+    everyMs: 2 * POLL_MS,
+    stamp: details.data,
+  });
+  return (
+    <Loaded result={report}>
+      {({ message, nodes, decided }) => (
+        <div class="scroll">
+          <p>{message}</p>
+          {decided && (
+            <p class="muted">{`Scheduled at ${decided.at}, when ${decided.fit} of ${decided.nodes} nodes fit.`}</p>
+          )}
+          <table aria-label="Scheduling">
+            <tbody>
+              {nodes.slice(0, MAX_NODES).map(({ name, fits, reasons, score, victims }) => (
+                <tr key={name} data-health={fits ? 'good' : 'bad'}>
+                  <td>{name}</td>
+                  <td class="status">{fits ? 'Fits' : 'Does not fit'}</td>
+                  <td>
+                    {fits ? `Score ${score ?? '-'}` : reasons.join(', ')}
+                    {victims && `; would fit after preempting ${victims.join(', ')}`}
+                  </td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+          {nodes.length > MAX_NODES && <p class="muted">{`"troupe why" lists all ${nodes.length} nodes.`}</p>}
+        </div>
+      )}
+    </Loaded>
+  );
+}

@@ -1,0 +1,101 @@
+// The Actor view: the statechart with the current state, timers and supervision, and tabs with the details.
+import type { ComponentChildren, VNode } from 'preact';
+import type { ActorInspection } from '../../messaging/inspection.ts';
+import { stateLabel, timerLabel } from '../model/states.ts';
+import { timeLabel } from '../timeline/axis.ts';
+import { type Actor, useActor } from './actor.ts';
+import { ActorChart, ActorTitle, NoSelection } from './actor-parts.tsx';
+import { ActorTabs } from './actor-tabs.tsx';
+import { ProblemNotice } from './notices.tsx';
+import { partyIn, usePage } from './page.ts';
+
+export function ActorView(): VNode {
+  const { object } = usePage().route;
+  return object ? <SelectedActor key={object} object={object} /> : <NoSelection />;
+}
+
+function SelectedActor({ object }: { readonly object: string }): VNode {
+  const { route, session } = usePage();
+  const actor = useActor(object);
+  const { data, problem } = actor.inspection;
+  if (problem && !data) return <ProblemNotice problem={problem} />;
+  return (
+    <div class="actor">
+      <ActorTitle actor={actor}>
+        <References actor={actor} />
+      </ActorTitle>
+      <section class="card chart" aria-label="Statechart">
+        <ActorChart actor={actor} />
+      </section>
+      <div class="stack">
+        {data && route.at === undefined && !session.run && <Vitals inspection={data} />}
+        <ActorTabs actor={actor} />
+      </div>
+    </div>
+  );
+}
+
+function References({ actor }: { readonly actor: Actor }): VNode {
+  const page = usePage();
+  return (
+    <nav class="references" aria-label="Related objects">
+      {actor.details.data?.references.map((key) => (
+        <a key={key} class="button" href={page.href({ object: key, tab: undefined })}>
+          <span class="muted">{partyIn(page, key).kind}</span> {partyIn(page, key).name}
+        </a>
+      ))}
+    </nav>
+  );
+}
+
+function Fact({ name, children }: { readonly name: string; readonly children: ComponentChildren }): VNode {
+  return (
+    <div>
+      <dt>{name}</dt>
+      <dd>{children}</dd>
+    </div>
+  );
+}
+
+function Vitals({ inspection: { actor, owner } }: { readonly inspection: ActorInspection }): VNode | null {
+  const { nowMs } = usePage().live;
+  if (!actor) return null;
+  const { quarantine, timers, settled } = actor;
+  const activation = owner?.activation;
+  return (
+    <dl class="card vitals">
+      <Fact name="State">
+        <strong>{stateLabel(actor.state)}</strong>
+        <small>{`${settled ? 'Settled' : 'Working'}, revision ${actor.revision}`}</small>
+      </Fact>
+      <Fact name="Timers">
+        {timers.length === 0 && <strong>None</strong>}
+        {timers.map(({ name, dueMs }) => (
+          <div key={name}>
+            <strong>{timerLabel(name)}</strong>
+            <small>{`Due in ${timeLabel(Math.max(0, Math.round((dueMs - nowMs) / 1_000) * 1_000))}`}</small>
+          </div>
+        ))}
+      </Fact>
+      <Fact name="Supervision">
+        <strong class="status" data-health={quarantine ? 'bad' : activation?.failures ? 'warn' : 'good'}>
+          {quarantine ? 'Quarantined' : activation?.failures ? 'Retrying' : 'Healthy'}
+        </strong>
+        <small>
+          {quarantine
+            ? `Since ${quarantine.since}, on ${quarantine.event}: ${quarantine.message}`
+            : owner &&
+              `${activation?.failures ?? 0} of ${owner.intensity} failures in ${timeLabel(owner.periodMs)}`}
+        </small>
+      </Fact>
+      <Fact name="Host">
+        <strong>{owner ? `${owner.host}, shard ${owner.shard}` : 'None'}</strong>
+        <small>
+          {activation
+            ? `Mailbox ${activation.mailbox}/${owner.mailboxLimit}, effects ${activation.effects}`
+            : 'Not in memory'}
+        </small>
+      </Fact>
+    </dl>
+  );
+}

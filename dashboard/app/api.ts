@@ -1,0 +1,48 @@
+// Requests to the dashboard's server.
+import type { Problem } from '../model/protocol.ts';
+import { formatRoute, parseRoute } from '../model/route.ts';
+
+export const DISCONNECTED: Problem = {
+  code: 'DISCONNECTED',
+  message: 'The dashboard process is not responding. Check that it is still running.',
+};
+
+/** Moves the token from the address bar to this origin's storage, so that links do not contain it. */
+export function takeToken(): boolean {
+  const token = new URLSearchParams(location.hash.split('?')[1]).get('token');
+  if (!token) return false;
+  localStorage.setItem('token', token);
+  history.replaceState(null, '', formatRoute(parseRoute(location.hash)));
+  return true;
+}
+
+/** A list repeats the parameter, and undefined leaves it out. */
+export function urlOf(
+  name: string,
+  params: Record<string, string | number | readonly string[] | undefined> = {},
+): string {
+  const pairs = Object.entries(params).flatMap(([key, values = []]) =>
+    [values].flat().map((one) => [key, `${one}`]),
+  );
+  return `/api/${name}?${new URLSearchParams(pairs)}`;
+}
+
+/** Rejects with a {@link Problem} if the server refuses. */
+export async function request(url: string, signal: AbortSignal): Promise<Response> {
+  const headers = { authorization: `Bearer ${localStorage.getItem('token') ?? ''}` };
+  const response = await fetch(url, { headers, signal });
+  if (!response.ok) throw await response.json();
+  return response;
+}
+
+export function problemOf(error: unknown): Problem {
+  return error instanceof Error ? DISCONNECTED : (error as Problem);
+}
+
+export function isOutage({ code }: Problem): boolean {
+  return ['DISCONNECTED', 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS'].includes(code);
+}
+
+export function pause(ms: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, ms));
+}

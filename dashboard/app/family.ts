@@ -1,0 +1,49 @@
+// Hooks that choose a bounded set of actors and load their history.
+import { useMemo } from 'preact/hooks';
+import { familyOf } from '../model/map.ts';
+import type { ActorHistory, Item } from '../model/protocol.ts';
+import { urlOf } from './api.ts';
+import { usePage } from './page.ts';
+import { type Result, useQuery } from './query.ts';
+
+const HISTORY_MS = 10_000;
+
+/** The objects that exist now, at the time shown, or were deleted while the page was open. */
+export function useKnownItems(): ReadonlyMap<string, Item> {
+  const { items, live } = usePage();
+  return useMemo(
+    () => new Map([...items, ...live.departed, ...live.items]),
+    [items, live.items, live.departed],
+  );
+}
+
+/** The object first, then its descendants, those that changed last first. Deleted ones are among them. */
+export function useFamily(key: string | undefined): string[] {
+  const known = useKnownItems();
+  const former = useQuery<string[]>(key && urlOf('former', { key })).data;
+  return useMemo(() => {
+    if (!key) return [];
+    // Owners come before pods, and a pod that is no longer known was deleted since the last update.
+    const rank = (one: string): number =>
+      (one.startsWith('pods.') ? 0 : 2 ** 50) + (known.get(one)?.revision ?? known.get(key)?.revision ?? 0);
+    const others = new Set(
+      [...familyOf(key, known.values()), ...(former ?? [])].filter((one) => one !== key),
+    );
+    return [key, ...[...others].sort((left, right) => rank(right) - rank(left))];
+  }, [key, known, former]);
+}
+
+/** `stamp` is a further reason to load again. */
+export function useHistories(
+  keys: readonly string[],
+  subject: string,
+  stamp?: unknown,
+): Result<ActorHistory[]> {
+  const { live, session } = usePage();
+  const key = keys.toSorted();
+  return useQuery(keys.length > 0 ? urlOf('history', { key }) : undefined, {
+    subject,
+    stamp: [stamp, ...key.map((one) => live.items.get(one)?.revision)].join(),
+    everyMs: session.run ? 0 : HISTORY_MS,
+  });
+}

@@ -1,0 +1,100 @@
+// A hook that follows the stream of changes, and reconnects when it breaks.
+import { useEffect, useState } from 'preact/hooks';
+import type { Item, Update } from '../model/protocol.ts';
+import { DISCONNECTED, pause, problemOf, request, urlOf } from './api.ts';
+
+export interface Live extends Omit<Update, 'changed' | 'removed'> {
+  readonly items: ReadonlyMap<string, Item>;
+  /** The objects that were deleted while the page was open. */
+  readonly departed: ReadonlyMap<string, Item>;
+}
+
+const MAX_DEPARTED = 2_000;
+const RECONNECT_MS = 1_000;
+/** Browsers allow six connections to a server, so pages in the background give up theirs. */
+const HIDDEN_MS = 10_000;
+const EMPTY: Live = { nowMs: 0, isLoaded: false, unreadable: {}, items: new Map(), departed: new Map() };
+
+export function useLive(namespace: string): Live {
+  const [state, setState] = useState({ namespace, live: EMPTY });
+  const isShown = useIsShown();
+  useEffect(() => {
+    if (!isShown) return;
+    const stop = new AbortController();
+    const known = state.namespace === namespace ? state.live : EMPTY;
+    void follow(namespace, known, stop.signal, (live) => setState({ namespace, live }));
+    return () => stop.abort();
+  }, [namespace, isShown]);
+  return state.namespace === namespace ? state.live : EMPTY;
+}
+
+function useIsShown(): boolean {
+  const [isShown, setIsShown] = useState(true);
+  useEffect(() => {
+    let timer: ReturnType<typeof setTimeout>;
+    const check = (): void => {
+      clearTimeout(timer);
+      timer = setTimeout(() => setIsShown(!document.hidden), document.hidden ? HIDDEN_MS : 0);
+    };
+    check();
+    document.addEventListener('visibilitychange', check);
+    return () => document.removeEventListener('visibilitychange', check);
+  }, []);
+  return isShown;
+}
+
+async function follow(
+  namespace: string,
+  known: Live,
+  signal: AbortSignal,
+  show: (live: Live) => void,
+): Promise<void> {
+  let shown = known;
+  while (!signal.aborted) {
+    let live = { ...EMPTY, departed: shown.departed };
+    let problem = DISCONNECTED;
+    try {
+      for await (const updates of updatesIn(await request(urlOf('watch', { namespace }), signal))) {
+        live = applied(live, updates);
+        // After a reconnection, the old objects stay until the new ones are complete.
+        shown = live.isLoaded || !shown.isLoaded ? live : { ...shown, problem: live.problem };
+        show(shown);
+      }
+    } catch (error) {
+      problem = problemOf(error);
+    }
+    if (signal.aborted) return;
+    show({ ...shown, problem });
+    await pause(RECONNECT_MS);
+  }
+}
+
+/** All the lines that have arrived, so that a slow page renders once for many. */
+async function* updatesIn({ body }: Response): AsyncGenerator<Update[]> {
+  const reader = body!.pipeThrough(new TextDecoderStream()).getReader();
+  let rest = '';
+  for (let part = await reader.read(); !part.done; part = await reader.read()) {
+    const lines = (rest + part.value).split('\n');
+    rest = lines.pop()!;
+    if (lines.length > 0) yield lines.map((line) => JSON.parse(line));
+  }
+}
+
+function applied(live: Live, updates: readonly Update[]): Live {
+  const { nowMs, isLoaded, unreadable, problem } = updates.at(-1)!;
+  const next = { ...live, nowMs, isLoaded, unreadable, problem };
+  if (updates.every(({ changed, removed }) => changed.length + removed.length === 0)) return next;
+  const [items, departed] = [new Map(live.items), new Map(live.departed)];
+  for (const { changed, removed } of updates) {
+    for (const item of changed) items.set(item.key, item);
+    for (const key of removed) {
+      const item = items.get(key);
+      if (item) departed.set(key, item);
+      items.delete(key);
+    }
+  }
+  for (const [key, { kind }] of departed)
+    if (departed.size > MAX_DEPARTED || items.has(key) || Object.hasOwn(unreadable, kind))
+      departed.delete(key);
+  return { ...next, items, departed };
+}

@@ -1,0 +1,143 @@
+// One row of the map: Services, the tree of owners down to the pods, and volumes.
+import type { ComponentChildren, VNode } from 'preact';
+import { useMemo, useState } from 'preact/hooks';
+import type { Branch, Row } from '../model/map.ts';
+import type { Item } from '../model/protocol.ts';
+import { type Page, usePage } from './page.ts';
+
+/** More objects than this are drawn as cells, except for the first problems. */
+const MAX_CHIPS = 5;
+const CELLS_PER_PAGE = 120;
+const MAX_BRANCHES = 6;
+const MAX_ATTACHED = 4;
+
+const SHORT_KINDS: Readonly<Record<string, string>> = {
+  PersistentVolumeClaim: 'Claim',
+  PersistentVolume: 'Volume',
+};
+
+/** The attributes of a link that selects the object. */
+function linkTo(item: Item, { href, route, items }: Page) {
+  const selected = items.get(route.object ?? '');
+  const isOn = (pod?: Item, node?: Item): boolean => node?.kind === 'Node' && pod?.node === node.name;
+  return {
+    href: href({ object: item.key }),
+    title: [`${item.kind} ${item.name}`, item.status, item.node && `on ${item.node}`]
+      .filter(Boolean)
+      .join(' · '),
+    'data-health': item.health,
+    'data-related': isOn(item, selected) || isOn(selected, item) || undefined,
+    'aria-current': item.key === route.object || undefined,
+  };
+}
+
+export function ObjectCard({
+  item,
+  children,
+}: {
+  readonly item: Item;
+  readonly children?: ComponentChildren;
+}): VNode {
+  return (
+    <a class="object" {...linkTo(item, usePage())}>
+      <small>
+        <span>{SHORT_KINDS[item.kind] ?? item.kind}</span>
+        <span class="status">{item.status}</span>
+      </small>
+      <strong>{item.name}</strong>
+      {children}
+    </a>
+  );
+}
+
+export function MapRow({ row: { namespace, entries, tree, volumes } }: { readonly row: Row }): VNode {
+  return (
+    <article class="row">
+      {!usePage().namespace && <span class="namespace">{namespace}</span>}
+      <div class="entries">
+        {entries.slice(0, MAX_ATTACHED).map((item) => (
+          <ObjectCard key={item.key} item={item} />
+        ))}
+        <Rest count={entries.length - MAX_ATTACHED} />
+      </div>
+      <Tree branch={tree} />
+      {volumes.length > 0 && (
+        <div class="volumes">
+          {volumes.slice(0, MAX_ATTACHED).map((chain) => (
+            <div key={chain[0]!.key}>
+              {chain.map((item) => (
+                <ObjectCard key={item.key} item={item} />
+              ))}
+            </div>
+          ))}
+          <Rest count={volumes.length - MAX_ATTACHED} />
+        </div>
+      )}
+    </article>
+  );
+}
+
+function Rest({ count }: { readonly count: number }): VNode | null {
+  return count > 0 ? <small class="muted">and {count} more</small> : null;
+}
+
+function Tree({ branch: { item, branches, leaves } }: { readonly branch: Branch }): VNode {
+  return (
+    <div class="tree">
+      {item && <ObjectCard item={item} />}
+      {branches.length + leaves.length > 0 && (
+        <div class={item ? 'children' : 'loose'}>
+          {branches.slice(0, MAX_BRANCHES).map((child) => (
+            <Tree key={child.item!.key} branch={child} />
+          ))}
+          <Rest count={branches.length - MAX_BRANCHES} />
+          {leaves.length > 0 && <Leaves leaves={leaves} isLoose={!item} />}
+        </div>
+      )}
+    </div>
+  );
+}
+
+function Leaves({ leaves, isLoose }: { readonly leaves: readonly Item[]; readonly isLoose: boolean }): VNode {
+  const page = usePage();
+  const [limit, setLimit] = useState(CELLS_PER_PAGE);
+  const isNamed = ({ health }: Item, index: number): boolean =>
+    leaves.length <= MAX_CHIPS || (health === 'bad' && index < 2);
+  const chips = leaves.filter(isNamed);
+  const cells = leaves.slice(chips.length, limit);
+  const stamp = cells.map(({ key, revision }) => key + revision).join();
+  // Preact skips elements that are the same objects as in the last render.
+  const drawn = useMemo(
+    () =>
+      cells.map((item, index) => (
+        <a key={item.key} class="cell" tabindex={index ? -1 : 0} {...linkTo(item, page)} />
+      )),
+    [stamp, page.route],
+  );
+  return (
+    <div class="leaves">
+      {chips.map((item) => (
+        <a key={item.key} class="chip" {...linkTo(item, page)}>
+          <i class="dot" />
+          {(isLoose || item.kind !== 'Pod') && (
+            <span class="muted">{SHORT_KINDS[item.kind] ?? item.kind}</span>
+          )}
+          <strong>{item.name}</strong>
+          <span class="status">{item.status === 'Running' ? '' : item.status}</span>
+          <span class="muted">{item.node}</span>
+        </a>
+      ))}
+      {cells.length > 0 && (
+        <div class="cells">
+          {isLoose && <small class="muted">{`${leaves.length} × ${leaves[0]!.kind}`}</small>}
+          {drawn}
+          {leaves.length > limit && (
+            <button type="button" class="more" onClick={() => setLimit(limit + 4 * CELLS_PER_PAGE)}>
+              {(leaves.length - limit).toLocaleString('en')} more
+            </button>
+          )}
+        </div>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,72 @@
+// What all components share: the route, the objects at the time shown, and how to print a time.
+import { createContext } from 'preact';
+import { useContext, useEffect, useRef, useState } from 'preact/hooks';
+import type { Filter } from '../model/map.ts';
+import { type Party, partyOf } from '../model/names.ts';
+import type { Item, SessionInfo } from '../model/protocol.ts';
+import { formatRoute, parseRoute, type Route } from '../model/route.ts';
+import { timeLabel } from '../timeline/axis.ts';
+import type { Live } from './live.ts';
+
+export interface Navigation {
+  readonly route: Route;
+  /** The link to the current route with these changes. */
+  href(changes: Partial<Route>): string;
+  /** Changes the route without an entry in the browser's history. */
+  update(changes: Partial<Route>): void;
+}
+
+export interface Page extends Navigation {
+  readonly session: SessionInfo;
+  /** Empty for all. */
+  readonly namespace: string;
+  readonly filter: Filter;
+  readonly live: Live;
+  /** At `route.at`. */
+  readonly items: ReadonlyMap<string, Item>;
+  readonly unreadable: Live['unreadable'];
+  readonly isLoaded: boolean;
+}
+
+export const PageContext = createContext<Page>(undefined as never);
+
+export const usePage = (): Page => useContext(PageContext);
+
+/** Browsers limit how often a page may change its address. */
+const ADDRESS_MS = 150;
+
+export function useNavigation(): Navigation {
+  const [route, setRoute] = useState(() => parseRoute(location.hash));
+  const pending = useRef<ReturnType<typeof setTimeout>>();
+  useEffect(() => {
+    const onChange = (): void => {
+      clearTimeout(pending.current);
+      setRoute(parseRoute(location.hash));
+    };
+    addEventListener('hashchange', onChange);
+    return () => removeEventListener('hashchange', onChange);
+  }, []);
+  return {
+    route,
+    href: (changes) => formatRoute({ ...route, ...changes }),
+    update: (changes) =>
+      setRoute((current) => {
+        const next = { ...current, ...changes };
+        clearTimeout(pending.current);
+        pending.current = setTimeout(() => history.replaceState(null, '', formatRoute(next)), ADDRESS_MS);
+        return next;
+      }),
+  };
+}
+
+export function partyIn({ items, live }: Page, key: string): Party {
+  return partyOf(key, (items.get(key) ?? live.items.get(key) ?? live.departed.get(key))?.kind);
+}
+
+/** Local time in a cluster, and the time since the start of the faults in a replay. */
+export function timeText({ session }: Page, atMs: number, isPrecise = false): string {
+  if (session.run) return isPrecise ? `${(atMs / 1_000).toFixed(3)}s` : timeLabel(Math.max(0, atMs));
+  const date = new Date(atMs);
+  const milliseconds = String(date.getMilliseconds()).padStart(3, '0');
+  return `${date.toTimeString().slice(0, 8)}${isPrecise ? `.${milliseconds}` : ''}`;
+}

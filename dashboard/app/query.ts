@@ -1,0 +1,75 @@
+// A hook that loads JSON and keeps it fresh, with at most one request in flight.
+import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { Problem } from '../model/protocol.ts';
+import { isOutage, pause, problemOf, request } from './api.ts';
+
+export interface Result<T> {
+  readonly data?: T;
+  readonly problem?: Problem;
+  /** The data belongs to an earlier URL. */
+  readonly isStale?: boolean;
+}
+
+export interface QueryOptions {
+  /** While this stays the same, the last result is shown until the next one arrives. Default: the URL. */
+  readonly subject?: string;
+  /** Loads again when this changes. */
+  readonly stamp?: unknown;
+  readonly everyMs?: number;
+}
+
+const RETRY_MS = 2_000;
+
+class Loader<T> {
+  readonly stop = new AbortController();
+  result: Result<T> & { readonly url?: string } = {};
+  readonly #onResult: () => void;
+  #wanted: string | undefined;
+  #isBusy = false;
+
+  constructor(onResult: () => void) {
+    this.#onResult = onResult;
+  }
+
+  async load(wanted: string): Promise<void> {
+    this.#wanted = wanted;
+    if (this.#isBusy) return;
+    this.#isBusy = true;
+    while (this.#wanted && !this.stop.signal.aborted) {
+      const url: string = this.#wanted;
+      const startedMs = performance.now();
+      this.#wanted = undefined;
+      try {
+        this.result = { url, data: await (await request(url, this.stop.signal)).json() };
+      } catch (error) {
+        const problem = problemOf(error);
+        this.result = isOutage(problem) ? { ...this.result, problem } : { url, problem };
+        if (isOutage(problem)) this.#wanted ??= url;
+      }
+      this.#onResult();
+      // Resting for as long as the request took halves the load on a busy cluster.
+      const { problem } = this.result;
+      await pause(
+        problem && isOutage(problem) ? RETRY_MS : Math.min(performance.now() - startedMs + 30, RETRY_MS),
+      );
+    }
+    this.#isBusy = false;
+  }
+}
+
+/** Loads nothing without a URL. */
+export function useQuery<T>(
+  url: string | undefined,
+  { subject = url, stamp, everyMs }: QueryOptions = {},
+): Result<T> {
+  const [, setVersion] = useState(0);
+  const loader = useMemo(() => new Loader<T>(() => setVersion((version) => version + 1)), [subject, !url]);
+  useEffect(() => () => loader.stop.abort(), [loader]);
+  useEffect(() => {
+    if (!url) return;
+    void loader.load(url);
+    const timer = everyMs && setInterval(() => document.hidden || loader.load(url), everyMs);
+    return () => clearInterval(timer);
+  }, [loader, url, stamp, everyMs]);
+  return { ...loader.result, isStale: loader.result.url !== url };
+}

@@ -1,0 +1,34 @@
+// The selected actor beside the map: its statechart and its latest messages.
+import type { VNode } from 'preact';
+import { isRoutine } from '../model/conversation.ts';
+import { useActor } from './actor.ts';
+import { ActorChart, ActorTitle, MessageList } from './actor-parts.tsx';
+import { usePage } from './page.ts';
+
+/** The timeline leaves less room. */
+const MAX_LINES = { map: 6, timeline: 2 };
+
+export function SidePanel({ object }: { readonly object: string }): VNode {
+  const { href, route } = usePage();
+  const actor = useActor(object);
+  const count = route.view === 'timeline' ? MAX_LINES.timeline : MAX_LINES.map;
+  return (
+    <aside class="card panel" aria-label="Selected actor">
+      <ActorTitle actor={actor}>
+        <a class="icon" aria-label="Clear the selection" href={href({ object: undefined })}>
+          ×
+        </a>
+      </ActorTitle>
+      <ActorChart actor={actor} isCompact />
+      <MessageList actor={actor} lines={actor.lines.filter((line) => !isRoutine(line)).slice(-count)} />
+      <footer>
+        <a class="button" href={href({ view: 'actor' })}>
+          Open actor
+        </a>
+        <a class="button" href={href({ view: 'conversation' })}>
+          Open conversation
+        </a>
+      </footer>
+    </aside>
+  );
+}

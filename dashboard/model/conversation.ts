@@ -1,0 +1,77 @@
+// Merges the recorded messages of some actors into one sequence. For the time before the recording, it derives messages
+// from the causes of their commits.
+import type { ActorMessage } from '../../messaging/inspection.ts';
+import type { ActorHistory, ActorLog, Commit } from './protocol.ts';
+import { stateLabel, timerLabel } from './states.ts';
+
+export interface Line extends ActorMessage {
+  /** The state that the receiver entered. */
+  readonly entered?: string;
+  /** When the commit was stored. */
+  readonly committedMs?: number;
+  /** It comes from the history, which does not keep the types of messages. */
+  readonly isDerived?: boolean;
+}
+
+export function linesOf(logs: readonly ActorLog[], histories: readonly ActorHistory[]): Line[] {
+  const keys = new Set([...logs, ...histories].map(({ key }) => key));
+  const lines = [...keys].flatMap((key) =>
+    linesOfActor(
+      logs.find((log) => log.key === key) ?? { key, messages: [] },
+      histories.find((history) => history.key === key)?.commits ?? [],
+    ),
+  );
+  const order = ({ isDerived, revision }: Line): number => (isDerived ? revision! : Number.MAX_SAFE_INTEGER);
+  return lines.sort((left, right) => left.atMs - right.atMs || order(left) - order(right));
+}
+
+function linesOfActor({ key, messages, recordedSinceMs }: ActorLog, commits: readonly Commit[]): Line[] {
+  const outcomes = new Map(
+    commits.map(({ revision, state, atMs }, index) => {
+      const label = state === undefined ? 'deleted' : stateLabel(state);
+      const isNew = label !== stateLabel(commits[index - 1]?.state);
+      return [revision, { committedMs: atMs, entered: isNew ? label : undefined }];
+    }),
+  );
+  const recorded = new Set(messages.map(({ revision }) => revision));
+  const isUnrecorded = ({ revision, atMs, state }: Commit): boolean =>
+    !recorded.has(revision) && (state === undefined || atMs <= (recordedSinceMs ?? atMs));
+  const lines: Line[] = [...commits.filter(isUnrecorded).map((commit) => derived(key, commit)), ...messages];
+  return lines.map((line) => ({
+    ...line,
+    name: line.type === 'timer' ? timerLabel(line.name) : line.name,
+    ...outcomes.get(line.revision ?? 0),
+  }));
+}
+
+function derived(key: string, { atMs, revision, state, cause }: Commit): Line {
+  const from = cause.from ?? (cause.user ? 'api' : key);
+  const type = cause.type === 'timer' ? 'timer' : 'message';
+  const isUnknown =
+    cause.type === 'message' || cause.type === 'unknown' || (state === undefined && !cause.user);
+  const name = cause.name ?? (isUnknown ? (state === undefined ? 'removed' : 'commit') : cause.type);
+  return { atMs, type, from, to: key, name, user: cause.user, revision, state, isDerived: true };
+}
+
+/** Facts, and routine messages that left the state as it was. */
+export function isRoutine({ type, name, entered, error, isDerived, from, to }: Line): boolean {
+  if (entered || error) return false;
+  return (
+    type === 'fact' || name === 'actor.reconcile' || (from === to && (isDerived === true || type !== 'timer'))
+  );
+}
+
+/** The lines from the last time that a client changed the object. */
+export function sinceLastRequest(lines: readonly Line[], key: string): Line[] {
+  const last = lines.findLastIndex(({ from, to, revision }) => from === 'api' && to === key && revision);
+  return lines.slice(Math.max(0, last));
+}
+
+/** Left to right: clients, the actors as they first appear, agents, subscribers. */
+export function partiesOf(lines: readonly Line[]): string[] {
+  const rank = (party: string): number =>
+    party === 'api' ? 0 : party === '' ? 3 : party.startsWith('node/') ? 2 : 1;
+  return [...new Set(lines.flatMap(({ from, to }) => [from, to]))].sort(
+    (left, right) => rank(left) - rank(right),
+  );
+}

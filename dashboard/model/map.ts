@@ -1,0 +1,191 @@
+// Arranges items as the map: one row for each tree of owners, with the Services in front of its pods and the volumes
+// behind them. Rows, pods and nodes with problems come first.
+import { matches, type Selector } from '../../schemas/selector.ts';
+import type { Health, Item } from './protocol.ts';
+
+export interface Branch {
+  /** Absent for a row of objects that have no owner. */
+  readonly item?: Item;
+  readonly branches: readonly Branch[];
+  /** Pods, and other objects that own nothing. */
+  readonly leaves: readonly Item[];
+}
+
+export interface Row {
+  readonly id: string;
+  readonly namespace: string;
+  readonly health: Health;
+  /** Ingresses and Services. */
+  readonly entries: readonly Item[];
+  readonly tree: Branch;
+  /** Claims, each with its volume. */
+  readonly volumes: readonly (readonly Item[])[];
+}
+
+export interface ClusterMap {
+  readonly rows: readonly Row[];
+  readonly nodes: readonly { readonly item: Item; readonly pods: readonly Item[] }[];
+  /** Everything on the map. */
+  readonly items: readonly Item[];
+  readonly pods: readonly Item[];
+  readonly problems: readonly Item[];
+}
+
+export interface Filter {
+  /** The items are those of one namespace. */
+  readonly isNamespaced?: boolean;
+  readonly selector?: Selector;
+  readonly search?: string;
+}
+
+const RANK: Readonly<Record<Health, number>> = { bad: 0, warn: 1, good: 2, idle: 3 };
+const WORKLOAD = /^(deployments|(replica|stateful|daemon)sets|replicationcontrollers|(cron)?jobs)\./;
+
+const is = (plural: string) => (item: Item) => item.key.startsWith(`${plural}.`);
+const [isPod, isNode, isService] = [is('pods'), is('nodes'), is('services')];
+const isAttachment = ({ key }: Item): boolean =>
+  /^(services|ingresses|persistentvolume(claim)?s)\./.test(key);
+
+export function problemsFirst(left: Item, right: Item): number {
+  return RANK[left.health] - RANK[right.health] || (left.key < right.key ? -1 : 1);
+}
+
+export function groupBy<T>(all: Iterable<T>, keysOf: (one: T) => Iterable<string>): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const one of all) {
+    for (const key of keysOf(one)) {
+      const group = groups.get(key);
+      if (group) group.push(one);
+      else groups.set(key, [one]);
+    }
+  }
+  return groups;
+}
+
+/** An object, and those that it owns directly or indirectly. */
+export function familyOf(key: string, items: Iterable<Item>): string[] {
+  const children = groupBy(items, ({ owner }) => (owner ? [owner] : []));
+  const family = new Set([key]);
+  for (const member of family) for (const child of children.get(member) ?? []) family.add(child.key);
+  return [...family];
+}
+
+export function mapOf(given: Iterable<Item>, filter: Filter = {}): ClusterMap {
+  const { items, servicesOf } = withServices([...given].filter((item) => !is('namespaces')(item)));
+  const byKey = new Map(items.map((item) => [item.key, item]));
+  const kept = keptBy(filter, items, byKey, servicesOf).sort(problemsFirst);
+  const owning = kept.filter((item) => !isNode(item) && !isAttachment(item));
+  const children = groupBy(owning, (item) => [ownerOf(item, byKey)?.key ?? '']);
+  const ingressesOf = groupBy(items.filter(is('ingresses')), ({ uses = [] }) => uses);
+  const attached = new Set<Item>();
+  const rowOf = (id: string, tree: Branch): Row => {
+    const members = membersOf(tree);
+    const services = [...new Set(members.flatMap((item) => servicesOf.get(item.key) ?? []))];
+    const entries = [...new Set(services.flatMap(({ key }) => ingressesOf.get(key) ?? [])), ...services];
+    const used = ({ uses = [] }: Item): Item[] => uses.flatMap((key) => byKey.get(key) ?? []);
+    const claims = [...new Set(members.filter(isPod).flatMap(used))].sort(problemsFirst);
+    const volumes = claims.map((claim) => [claim, ...used(claim)]);
+    const all = [...entries, ...volumes.flat()];
+    for (const item of all) attached.add(item);
+    const health = [...members, ...all].reduce<Health>(
+      (a, b) => (RANK[b.health] < RANK[a] ? b.health : a),
+      'idle',
+    );
+    return { id, namespace: members[0]!.namespace, health, entries, tree, volumes };
+  };
+  const looseRows = (loose: readonly Item[]): Row[] => {
+    const groupOf = (item: Item) => [
+      item.namespace,
+      item.kind,
+      ...(servicesOf.get(item.key) ?? []).map(keyOf),
+    ];
+    const groups = groupBy(loose, (item) => [groupOf(item).join(' ')]);
+    return [...groups].map(([id, leaves]) => rowOf(id, { branches: [], leaves }));
+  };
+  const top = branchOf(undefined, children);
+  const rows = [...top.branches.map((tree) => rowOf(tree.item!.key, tree)), ...looseRows(top.leaves)];
+  const unattached = kept.filter((item) => isAttachment(item) && !attached.has(item));
+  rows.push(...looseRows(unattached.filter(({ namespace }) => namespace || !filter.isNamespaced)));
+  rows.sort((left, right) => RANK[left.health] - RANK[right.health] || (left.id < right.id ? -1 : 1));
+  const pods = kept.filter(isPod);
+  const podsOn = groupBy(pods, ({ node }) => (node ? [node] : []));
+  const nodes = items.filter((item) => isNode(item) && (podsOn.has(item.name) || kept.includes(item)));
+  const shown = new Set([...nodes, ...attached, ...rows.flatMap(({ tree }) => membersOf(tree))]);
+  return {
+    rows,
+    nodes: nodes.sort(problemsFirst).map((item) => ({ item, pods: podsOn.get(item.name) ?? [] })),
+    items: [...shown],
+    pods,
+    problems: [...shown].filter(({ health }) => health === 'bad'),
+  };
+}
+
+const keyOf = ({ key }: Item): string => key;
+
+/** Undefined also if the owner is not on the map, or the owner references form a cycle. */
+function ownerOf(item: Item, byKey: ReadonlyMap<string, Item>): Item | undefined {
+  const owner = byKey.get(item.owner ?? '');
+  if (!owner || isNode(owner) || isAttachment(owner)) return undefined;
+  let above: Item | undefined = owner;
+  for (let depth = 0; above && depth < 8; depth += 1) above = byKey.get(above.owner ?? '');
+  return above ? undefined : owner;
+}
+
+function branchOf(item: Item | undefined, children: ReadonlyMap<string, readonly Item[]>): Branch {
+  const isBranch = ({ key }: Item): boolean => children.has(key) || WORKLOAD.test(key);
+  const isOldRevision = (child: Item): boolean =>
+    item !== undefined && is('replicasets')(child) && child.health === 'idle' && !children.has(child.key);
+  const own = (children.get(item?.key ?? '') ?? []).filter((child) => !isOldRevision(child));
+  return {
+    item,
+    branches: own.filter(isBranch).map((child) => branchOf(child, children)),
+    leaves: own.filter((child) => !isBranch(child)),
+  };
+}
+
+function membersOf({ item, branches, leaves }: Branch): Item[] {
+  return [item ? [item] : [], leaves, ...branches.map(membersOf)].flat();
+}
+
+/** Finds the Services of each pod, and gives each Service the health of its pods. */
+function withServices(all: readonly Item[]): { items: Item[]; servicesOf: Map<string, Item[]> } {
+  const terms = (namespace: string, labels: Item['labels'] = {}): string[] =>
+    Object.entries(labels).map(([name, value]) => `${namespace} ${name}=${value}`);
+  const pods = groupBy(all.filter(isPod), ({ namespace, labels }) => terms(namespace, labels));
+  const selected = new Map<Item, Item[]>();
+  const items = all.map((item) => {
+    const candidates = isService(item)
+      ? terms(item.namespace, item.selector).map((term) => pods.get(term) ?? [])
+      : [];
+    if (candidates.length === 0) return item;
+    const wanted = Object.entries(item.selector!);
+    const [fewest] = candidates.sort((left, right) => left.length - right.length);
+    const own = fewest!.filter(({ labels }) => wanted.every(([name, value]) => labels?.[name] === value));
+    const ready = own.filter(({ health }) => health === 'good').length;
+    const status = ready > 0 ? `${ready} endpoint${ready === 1 ? '' : 's'}` : 'No endpoints';
+    const service: Item =
+      item.health === 'bad' ? item : { ...item, health: ready > 0 ? 'good' : 'warn', status };
+    selected.set(service, own);
+    return service;
+  });
+  return { items, servicesOf: groupBy(selected.keys(), (service) => selected.get(service)!.map(keyOf)) };
+}
+
+/** What matches the filter, the pods and other objects that belong to a match, and the owners of all these. */
+function keptBy(
+  { selector, search = '' }: Filter,
+  items: Item[],
+  byKey: ReadonlyMap<string, Item>,
+  servicesOf: ReadonlyMap<string, readonly Item[]>,
+): Item[] {
+  const words = search.toLowerCase().split(/\s+/).filter(Boolean);
+  if (!selector && words.length === 0) return [...items];
+  const lineOf = (item: Item | undefined): Item[] => (item ? [item, ...lineOf(ownerOf(item, byKey))] : []);
+  const hasWords = (item: Item): boolean => {
+    const related = [...lineOf(item), ...(servicesOf.get(item.key) ?? [])].map(({ name }) => name);
+    const text = [item.kind, item.status, item.node, ...related].join(' ').toLowerCase();
+    return words.every((word) => text.includes(word));
+  };
+  const found = items.filter((item) => (!selector || matches(selector, item.labels)) && hasWords(item));
+  return [...new Set(found.flatMap(lineOf))];
+}

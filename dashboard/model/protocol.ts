@@ -1,0 +1,104 @@
+// What the dashboard's server sends to its page. Objects are named by their keys, such as `pods.default.web`. Times are
+// epoch milliseconds in a cluster, and milliseconds since the start of the faults in a replay.
+import type { ChangeCause } from '../../messaging/history.ts';
+import type { ActorMessage } from '../../messaging/inspection.ts';
+import type { LaneGroup } from './lanes.ts';
+
+/** The most actors in one request for messages or history. */
+export const MAX_KEYS = 40;
+
+export type Health = 'bad' | 'warn' | 'good' | 'idle';
+
+/** What the map needs of an object. */
+export interface Item {
+  readonly key: string;
+  readonly kind: string;
+  readonly namespace: string;
+  readonly name: string;
+  readonly revision: number;
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly health: Health;
+  readonly status: string;
+  /** Why it is not healthy. */
+  readonly reason?: string;
+  readonly owner?: string;
+  /** The name of a pod's node. */
+  readonly node?: string;
+  /** A Service's selector. */
+  readonly selector?: Readonly<Record<string, string>>;
+  /** A pod's claims, a claim's volume or an Ingress's Services. */
+  readonly uses?: readonly string[];
+}
+
+export interface Problem {
+  readonly code: string;
+  readonly message: string;
+}
+
+export interface SessionInfo {
+  /** The name of the cluster, or of the scenario and seed. */
+  readonly title: string;
+  /** The namespace to show first; empty for all. */
+  readonly namespace: string;
+  /** Present for a replay. */
+  readonly run?: {
+    readonly groups: readonly LaneGroup[];
+    readonly violation?: { readonly atMs: number; readonly invariant: string; readonly message: string };
+    readonly explanation: readonly string[];
+    readonly warnings: readonly string[];
+  };
+}
+
+/** One line of the stream of changes. The first line starts from no items. */
+export interface Update {
+  readonly nowMs: number;
+  readonly changed: readonly Item[];
+  readonly removed: readonly string[];
+  /** Every kind that can be read has been listed. */
+  readonly isLoaded: boolean;
+  /** By kind: why it cannot be read. */
+  readonly unreadable: Readonly<Record<string, Problem>>;
+  /** Why the cluster does not respond. */
+  readonly problem?: Problem;
+}
+
+export interface Snapshot extends Pick<Update, 'unreadable'> {
+  readonly items: readonly Item[];
+}
+
+export interface ObjectDetails {
+  readonly item: Item;
+  readonly yaml: string;
+  readonly containers: readonly string[];
+  /** The keys of the objects that it names. */
+  readonly references: readonly string[];
+}
+
+export interface ActorLog {
+  readonly key: string;
+  readonly messages: readonly ActorMessage[];
+  /** Absent if nothing was recorded. */
+  readonly recordedSinceMs?: number;
+}
+
+export interface Commit {
+  readonly atMs: number;
+  readonly revision: number;
+  /** Absent for a deletion. */
+  readonly state?: unknown;
+  readonly cause: ChangeCause;
+}
+
+export interface ActorHistory {
+  readonly key: string;
+  /** Oldest first. */
+  readonly commits: readonly Commit[];
+}
+
+export interface EventRow {
+  readonly atMs: number;
+  readonly type: string;
+  readonly reason: string;
+  readonly message: string;
+  readonly count: number;
+}

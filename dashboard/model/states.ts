@@ -1,0 +1,44 @@
+// Reads the state values of xstate: a name, or an object for nested and parallel states.
+import type { Health } from './protocol.ts';
+
+const HEALTH_OF_STATES: Readonly<Record<Health, string>> = {
+  good: 'active available bound complete enforcing established present ready running shipped',
+  bad: 'backingOff degraded failed failing forced lost silent stalled unavailable unschedulable',
+  idle: 'cancelled ended expired gone paused released removing stopping suspended terminating',
+  warn: 'binding held pending placing preparing provisioning starting unbound undescribed waiting yielding',
+};
+
+const TONES = new Map(
+  Object.entries(HEALTH_OF_STATES).flatMap(([health, names]) =>
+    names.split(' ').map((name) => [name, health as Health]),
+  ),
+);
+
+/** The paths of the innermost active states, such as `open.paying`. */
+export function leavesOf(state: unknown): string[] {
+  if (typeof state === 'string') return [state];
+  return Object.entries(state ?? {}).flatMap(([name, inner]) => {
+    const leaves = leavesOf(inner);
+    return leaves.length > 0 ? leaves.map((leaf) => `${name}.${leaf}`) : [name];
+  });
+}
+
+export function isActive(id: string, state: unknown): boolean {
+  return leavesOf(state).some((leaf) => leaf === id || leaf.startsWith(`${id}.`));
+}
+
+export function stateLabel(state: unknown): string {
+  return leavesOf(state).join(', ');
+}
+
+/** A guess from the state's name. */
+export function toneOfState(state: unknown): Health | 'action' {
+  return TONES.get(leavesOf(state)[0]?.split('.').at(-1) ?? '') ?? 'action';
+}
+
+/** `20000.pod.placing` reads `after 20 s`. A timer that is not from `after` keeps its name. */
+export function timerLabel(name: string): string {
+  const [delay = '', ...path] = name.split('.');
+  if (path.length < 2) return name;
+  return /^\d+$/.test(delay) ? `after ${Number(delay) / 1_000} s` : `after ${delay}`;
+}

@@ -1,0 +1,181 @@
+// Reduces an object to its health and its relations.
+import { keyOf } from '../../messaging/identity.ts';
+import { summarise } from '../../schemas/columns/pod-status.ts';
+import { groupOf, type Kind } from '../../schemas/kind.ts';
+import type { KindTable } from '../../schemas/kinds.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import type { Item } from './protocol.ts';
+import { toneOfState } from './states.ts';
+
+type AnyObject = KubeObject<any, any>;
+type Verdict = Pick<Item, 'health' | 'status' | 'reason'>;
+
+const MAX_STATUS = 60;
+const MAX_REASON = 300;
+
+/** The built-in kinds on the map. Every custom kind is on it too. */
+const MAPPED = new Set(
+  (
+    'namespaces nodes pods deployments replicasets replicationcontrollers statefulsets daemonsets jobs cronjobs ' +
+    'services ingresses persistentvolumeclaims persistentvolumes'
+  ).split(' '),
+);
+
+/** The plural in keys, which for a custom kind names no version. */
+export function storedPlural(kind: Kind): string {
+  return kind.resource ? `${kind.resource}.${groupOf(kind)}`.replaceAll('.', '_') : kind.plural;
+}
+
+export function mappedKinds(kinds: KindTable): Kind[] {
+  return kinds.preferred.filter(({ plural, resource, revision }) =>
+    resource ? revision !== undefined : MAPPED.has(plural),
+  );
+}
+
+function keyFor(kind: Kind | undefined, namespace: string, name: unknown): string[] {
+  if (!kind || typeof name !== 'string' || name === '') return [];
+  return [keyOf({ plural: storedPlural(kind), namespace: kind.namespaced ? namespace : '', name })];
+}
+
+export function itemOf(object: AnyObject, kind: Kind, kinds: KindTable): Item {
+  const { name, namespace = '', labels, ownerReferences = [], resourceVersion } = object.metadata;
+  const owner = ownerReferences.find(({ controller }) => controller) ?? ownerReferences[0];
+  const { health, status, reason } = verdictOf(object, kind);
+  const uses = (USES[kind.plural]?.(object) ?? []).flatMap(([plural, used]) =>
+    keyFor(kinds.find(plural), namespace, used),
+  );
+  return {
+    key: keyFor(kind, namespace, name)[0]!,
+    kind: kind.kind,
+    namespace,
+    name,
+    revision: Number(resourceVersion ?? 0),
+    labels,
+    health,
+    status: status.slice(0, MAX_STATUS),
+    reason: typeof reason === 'string' ? reason.slice(0, MAX_REASON) : undefined,
+    owner: owner && keyFor(kinds.of(owner), namespace, owner.name)[0],
+    node: kind.plural === 'pods' ? object.spec?.nodeName : undefined,
+    selector: kind.plural === 'services' ? object.spec?.selector : undefined,
+    uses: uses.length > 0 ? [...new Set(uses)] : undefined,
+  };
+}
+
+/** The owner, what the object uses, and a pod's node, ConfigMaps and Secrets. */
+export function referencesOf({ spec }: AnyObject, item: Item, kinds: KindTable): string[] {
+  const named: [string, unknown][] = [['nodes', item.node]];
+  if (item.key.startsWith('pods.')) {
+    for (const { configMap, secret } of spec?.volumes ?? [])
+      named.push(['configmaps', configMap?.name], ['secrets', secret?.secretName]);
+    for (const { env = [], envFrom = [] } of spec?.containers ?? []) {
+      for (const { configMapRef, secretRef } of envFrom)
+        named.push(['configmaps', configMapRef?.name], ['secrets', secretRef?.name]);
+      for (const { valueFrom: from } of env)
+        named.push(['configmaps', from?.configMapKeyRef?.name], ['secrets', from?.secretKeyRef?.name]);
+    }
+  }
+  const keys = named.flatMap(([plural, name]) => keyFor(kinds.find(plural), item.namespace, name));
+  return [...new Set([item.owner ?? [], keys, item.uses ?? []].flat())];
+}
+
+const USES: Readonly<Record<string, (object: AnyObject) => [plural: string, name: unknown][]>> = {
+  pods: ({ spec, metadata }) =>
+    (spec?.volumes ?? []).map(({ name, ephemeral, persistentVolumeClaim }: any) => [
+      'persistentvolumeclaims',
+      ephemeral ? `${metadata.name}-${name}` : persistentVolumeClaim?.claimName,
+    ]),
+  persistentvolumeclaims: ({ spec }) => [['persistentvolumes', spec?.volumeName]],
+  ingresses: ({ spec }) =>
+    [
+      { backend: spec?.defaultBackend },
+      ...(spec?.rules ?? []).flatMap(({ http }: any) => http?.paths ?? []),
+    ].map(({ backend }) => ['services', backend?.service?.name]),
+};
+
+/** The status of a custom resource can have any shape. */
+function conditionOf({ status }: AnyObject, type: string, value = 'True'): Record<string, any> | undefined {
+  if (!Array.isArray(status?.conditions)) return undefined;
+  return status.conditions.find((one: any) => one?.type === type && one.status === value);
+}
+
+function verdictOf(object: AnyObject, { plural }: Kind): Verdict {
+  const quarantine = conditionOf(object, 'Quarantined');
+  if (quarantine) return { health: 'bad', status: 'Quarantined', reason: quarantine.message };
+  if (object.metadata.deletionTimestamp) return { health: 'idle', status: 'Terminating' };
+  return (VERDICTS[plural] ?? generic)(object);
+}
+
+function pod(object: AnyObject): Verdict {
+  const { status } = summarise(object as never, 0);
+  const { phase, message, containerStatuses = [], initContainerStatuses = [] } = object.status ?? {};
+  const unscheduled = conditionOf(object, 'PodScheduled', 'False');
+  if (unscheduled?.reason === 'Unschedulable') return { health: 'bad', status, reason: unscheduled.message };
+  if (phase === 'Succeeded') return { health: 'idle', status };
+  if (phase === 'Failed' || /BackOff|Err|OOM|Invalid|Unknown|ExitCode|Signal/.test(status)) {
+    const waiting = [...initContainerStatuses, ...containerStatuses].find(
+      ({ state }) => state?.waiting?.message,
+    );
+    return { health: 'bad', status, reason: waiting?.state.waiting.message ?? message };
+  }
+  if (status !== 'Running') return { health: 'warn', status };
+  return conditionOf(object, 'Ready') ? { health: 'good', status } : { health: 'warn', status: 'NotReady' };
+}
+
+function node(object: AnyObject): Verdict {
+  if (!conditionOf(object, 'Ready')) {
+    const { message } =
+      conditionOf(object, 'Ready', 'False') ?? conditionOf(object, 'Ready', 'Unknown') ?? {};
+    return { health: 'bad', status: 'NotReady', reason: message };
+  }
+  const pressure = ['MemoryPressure', 'DiskPressure', 'PIDPressure'].find((type) =>
+    conditionOf(object, type),
+  );
+  const limited = pressure ?? (object.spec?.unschedulable && 'SchedulingDisabled');
+  return limited ? { health: 'warn', status: limited } : { health: 'good', status: 'Ready' };
+}
+
+function replicas(object: AnyObject): Verdict {
+  const { readyReplicas, numberReady, desiredNumberScheduled } = object.status ?? {};
+  const [ready, desired] = [
+    readyReplicas ?? numberReady ?? 0,
+    object.spec?.replicas ?? desiredNumberScheduled ?? 0,
+  ];
+  const status = `${ready}/${desired} ready`;
+  const failure = conditionOf(object, 'ReplicaFailure') ?? conditionOf(object, 'Progressing', 'False');
+  if (failure) return { health: 'bad', status, reason: failure.message };
+  return { health: desired === 0 ? 'idle' : ready < desired ? 'warn' : 'good', status };
+}
+
+function job(object: AnyObject): Verdict {
+  const failure = conditionOf(object, 'Failed');
+  if (failure) return { health: 'bad', status: 'Failed', reason: failure.message };
+  if (conditionOf(object, 'Complete')) return { health: 'idle', status: 'Complete' };
+  if (object.spec?.suspend) return { health: 'idle', status: 'Suspended' };
+  return { health: 'good', status: `${object.status?.succeeded ?? 0}/${object.spec?.completions ?? 1} done` };
+}
+
+function generic(object: AnyObject): Verdict {
+  const phase = typeof object.status?.phase === 'string' ? object.status.phase : undefined;
+  const notReady = conditionOf(object, 'Ready', 'False');
+  if (notReady) return { health: 'warn', status: phase ?? 'NotReady', reason: notReady.message };
+  if (conditionOf(object, 'Ready')) return { health: 'good', status: phase ?? 'Ready' };
+  const tone = toneOfState(phase?.toLowerCase());
+  return { health: tone === 'action' ? 'idle' : tone, status: phase ?? '' };
+}
+
+const VERDICTS: Readonly<Record<string, (object: AnyObject) => Verdict>> = {
+  pods: pod,
+  nodes: node,
+  deployments: replicas,
+  replicasets: replicas,
+  replicationcontrollers: replicas,
+  statefulsets: replicas,
+  daemonsets: replicas,
+  jobs: job,
+  cronjobs: ({ spec }) =>
+    spec?.suspend
+      ? { health: 'idle', status: 'Suspended' }
+      : { health: 'good', status: spec?.schedule ?? '' },
+  services: ({ spec }) => ({ health: 'idle', status: spec?.type ?? 'ClusterIP' }),
+  ingresses: ({ spec }) => ({ health: 'idle', status: spec?.rules?.[0]?.host ?? '' }),
+};

@@ -1,0 +1,85 @@
+// Translates the trace of a simulation, which is between connections, into messages between actors.
+import type { TraceEvent } from '../../lab/engine/result.ts';
+import { keyOf } from '../../messaging/identity.ts';
+import type { ActorMessage } from '../../messaging/inspection.ts';
+import { parseApi, parseFact, parseMail, parseNodeVerb } from '../../messaging/subjects.ts';
+import type { KindTable } from '../../schemas/kinds.ts';
+import { groupBy } from '../model/map.ts';
+import { storedPlural } from '../model/summary.ts';
+
+type Sent = Extract<TraceEvent, { type: 'message' }>;
+
+const WRITES = new Set(['create', 'apply', 'replace', 'patch', 'delete', 'scale', 'evict', 'send', 'ask']);
+
+/** By actor: what it received, and what it sent to nodes and subscribers. */
+export function messagesIn(events: readonly TraceEvent[], kinds: KindTable): Map<string, ActorMessage[]> {
+  const byStep = new Map<number, ActorMessage>();
+  const facts = new Set<string>();
+  /** By actor: the step of the last request to the API. */
+  const requests = new Map<string, number>();
+  for (const event of events) {
+    if (event.type === 'message') {
+      const message = messageOf(event, kinds);
+      // The trace has a fact once for each subscriber.
+      const fact = `${event.atMs} ${event.subject}`;
+      if (!message || (message.type === 'fact' && facts.has(fact))) continue;
+      if (message.type === 'fact') facts.add(fact);
+      // A host forwards a request to the actor's mailbox if another host owns it. That replaces the request.
+      const forwarded =
+        message.from === 'api' && event.sender === 'api' ? requests.get(message.to) : undefined;
+      if (forwarded !== undefined && byStep.get(forwarded)?.revision === undefined) byStep.delete(forwarded);
+      else if (message.from === 'api') requests.set(message.to, event.step);
+      byStep.set(event.step, message);
+    } else if (event.type === 'change') {
+      const { key, atMs, revision, state, cause = -1 } = event;
+      const sent = byStep.get(cause);
+      if (sent?.to === key && sent.revision === undefined) byStep.set(cause, { ...sent, revision, state });
+      else
+        byStep.set(event.step, {
+          atMs,
+          type: 'message',
+          from: key,
+          to: key,
+          name: 'commit',
+          revision,
+          state,
+        });
+    }
+  }
+  return groupBy(byStep.values(), ({ type, from, to }) => [type === 'message' ? to : from]);
+}
+
+function messageOf(
+  { subject, sender = 'host', event, fate, atMs, step }: Sent,
+  kinds: KindTable,
+): ActorMessage | undefined {
+  const [, , first, node, afterNode] = subject.split('.');
+  // The fraction keeps the order of one instant.
+  const shared = { atMs: atMs + step / 1e10, error: fate === 'delivered' ? undefined : fate };
+  switch (first === 'from' && afterNode === 'mail' ? afterNode : first) {
+    case 'mail': {
+      const address = parseMail(subject);
+      const from = address.node === undefined ? sender : `node/${address.node}`;
+      return { ...shared, type: 'message', from, to: keyOf(address), name: event ?? '' };
+    }
+    case 'api': {
+      const { verb, ...id } = parseApi(subject);
+      if (!WRITES.has(verb)) return undefined;
+      const plural = kinds.all.map(storedPlural).find((stored) => isSameKind(stored, id.plural)) ?? id.plural;
+      return { ...shared, type: 'message', from: 'api', to: keyOf({ ...id, plural }), name: verb };
+    }
+    case 'node':
+      return { ...shared, type: 'request', from: sender, to: `node/${node}`, name: parseNodeVerb(subject) };
+    case 'fact': {
+      const { fact, ...id } = parseFact(subject);
+      return { ...shared, type: 'fact', from: keyOf(id), to: '', name: fact };
+    }
+    default:
+      return undefined;
+  }
+}
+
+/** A client may address one version, as in `orders_v1_example_dev`. */
+function isSameKind(stored: string, addressed: string): boolean {
+  return stored === addressed || stored === addressed.replace(/_[^_]+/, '');
+}

@@ -1,0 +1,236 @@
+// Reads a running cluster through the NATS API, with the credentials of the given client. Hosts authorize each request.
+import type { Client } from '../../messaging/client/index.ts';
+import { DEFAULT_NAMESPACE, wordOf } from '../../messaging/client/target.ts';
+import { idOfKey } from '../../messaging/identity.ts';
+import { type ActorInspection, RECORDING_MS } from '../../messaging/inspection.ts';
+import { byLastSeen, lastSeen } from '../../schemas/columns/events.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import type { Event } from '../../schemas/event.ts';
+import type { Kind } from '../../schemas/kind.ts';
+import type { KindTable } from '../../schemas/kinds.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { orThrow } from '../../schemas/or-throw.ts';
+import type { PlacementReport } from '../../schemas/placement-report.ts';
+import { formatSelector, labelSelectorIn, selectorOf } from '../../schemas/selector.ts';
+import { familyOf } from '../model/map.ts';
+import type {
+  ActorHistory,
+  EventRow,
+  Item,
+  Problem,
+  SessionInfo,
+  Snapshot,
+  Update,
+} from '../model/protocol.ts';
+import { itemOf, mappedKinds, storedPlural } from '../model/summary.ts';
+import { Feed, problemOf } from './feed.ts';
+import { type Dashboard, serveDashboard } from './server.ts';
+import type { Found, Source } from './source.ts';
+
+export interface DashboardOptions {
+  /** A port of 127.0.0.1. Default: a free one. */
+  readonly port?: number;
+  /** The namespace to show first. Default: all, or `default` if the user may not list pods in all. */
+  readonly namespace?: string;
+}
+
+const MAX_EVENTS = 100;
+const LOG_LIMITS = { tailLines: 500, limitBytes: 512 * 1024 };
+/** When one object's past is not retained, at most this many others of its kind are read by name. */
+const MAX_SINGLE_READS = 200;
+
+/** Errors: those of the cluster, such as `UNAVAILABLE`; `SETUP` if the port cannot be used. */
+export async function openDashboard(
+  client: Client,
+  { port, namespace }: DashboardOptions,
+): Promise<Dashboard> {
+  const canListAll = (): Promise<boolean> =>
+    client.list('pods', { limit: 1 }).then(
+      () => true,
+      (error: unknown) => (hasCode(error, 'FORBIDDEN') ? false : Promise.reject(error)),
+    );
+  await client.kinds.refresh();
+  const source = new ClusterSource(client, namespace ?? ((await canListAll()) ? '' : DEFAULT_NAMESPACE));
+  const closed = new AbortController();
+  await source.keepRecording(closed.signal);
+  return serveDashboard(source, { port, onClose: () => closed.abort() });
+}
+
+class ClusterSource implements Source {
+  readonly #client: Client;
+  readonly #firstNamespace: string;
+  #lastNamespace: string;
+  /** Hosts run only a few lists of the past at a time. */
+  #scans: Promise<unknown> = Promise.resolve();
+
+  constructor(client: Client, namespace: string) {
+    this.#client = client;
+    this.#firstNamespace = namespace;
+    this.#lastNamespace = namespace;
+  }
+
+  /** Has the hosts record messages until the signal. Resolves when they have started. */
+  async keepRecording(signal: AbortSignal): Promise<void> {
+    const renew = async (): Promise<void> => {
+      await this.#client.clock.sleep(RECORDING_MS / 4, signal);
+      if (!signal.aborted) void this.keepRecording(signal);
+    };
+    void renew();
+    await this.#record();
+  }
+
+  /** Without a recording, as for a user who may not get pods, conversations come from the history. */
+  async #record(): Promise<void> {
+    const id = { plural: 'pods', namespace: this.#lastNamespace, name: '' };
+    await this.#client.door.ask('inspect', id).catch(() => {});
+  }
+
+  async session(): Promise<SessionInfo> {
+    return { title: this.#client.cluster, namespace: this.#firstNamespace };
+  }
+
+  follow(namespace: string, signal: AbortSignal): AsyncIterable<Update> {
+    this.#lastNamespace = namespace;
+    void this.#record();
+    return new Feed(this.#client, namespace, signal).updates();
+  }
+
+  snapshot(namespace: string, atMs: number): Promise<Snapshot> {
+    return this.#inTurn(async () => {
+      const kinds = await this.#client.kinds.refresh();
+      const items: Item[][] = [];
+      const unreadable: Record<string, Problem> = {};
+      for (const kind of mappedKinds(kinds)) {
+        const list = this.#client.list(wordOf(kind), { namespace, asOf: new Date(atMs) });
+        const objects = await list.then(
+          (found) => found.items,
+          (error: unknown) => {
+            const isTooOld = hasCode(error, 'GONE') && error.message.includes('retention window');
+            if (isTooOld || !hasCode(error, 'GONE', 'FORBIDDEN')) throw error;
+            unreadable[kind.kind] = problemOf(error);
+            return error.code === 'GONE' ? this.#readByName(kind, namespace, atMs) : [];
+          },
+        );
+        items.push(objects.map((object) => itemOf(object, kind, kinds)));
+      }
+      return { items: items.flat(), unreadable };
+    });
+  }
+
+  async #readByName(kind: Kind, namespace: string, atMs: number): Promise<KubeObject[]> {
+    const { items } = await this.#client.list(wordOf(kind), { namespace, limit: MAX_SINGLE_READS });
+    const read = ({ metadata }: KubeObject): Promise<KubeObject[]> =>
+      this.#client
+        .get(wordOf(kind), `${metadata.namespace ?? ''}/${metadata.name}`, { asOf: new Date(atMs) })
+        .then(
+          (object) => [object],
+          () => [],
+        );
+    return (await Promise.all(items.map(read))).flat();
+  }
+
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const result = this.#scans.then(work);
+    this.#scans = result.catch(() => {});
+    return result;
+  }
+
+  /** The error for a time that is too old names the oldest one. */
+  async oldestMs(namespace: string): Promise<number> {
+    try {
+      await this.#client.get('pods', `${namespace || DEFAULT_NAMESPACE}/-`, { asOf: new Date(0) });
+    } catch (error) {
+      if (hasCode(error, 'GONE')) return Date.parse(String(error.details.oldestTime));
+      if (!hasCode(error, 'NOT_FOUND')) throw error;
+    }
+    return 0;
+  }
+
+  async #kindOf(key: string): Promise<{ kind: Kind; kinds: KindTable; path: string }> {
+    const { plural, namespace, name } = idOfKey(key);
+    const find = (table: KindTable) => table.preferred.find((kind) => storedPlural(kind) === plural);
+    const kinds = await this.#client.kinds.tableWith(find);
+    const kind = find(kinds);
+    if (!kind) throw new TroupeError('UNSUPPORTED', `the server doesn't have a resource type "${plural}"`);
+    return { kind, kinds, path: `${namespace}/${name}` };
+  }
+
+  async object(key: string, atMs: number | undefined): Promise<Found> {
+    const { kind, path } = await this.#kindOf(key);
+    const object = await this.#client.get(wordOf(kind), path, { asOf: atMs && new Date(atMs) });
+    const { ownerReferences = [] } = object.metadata;
+    const kinds = await this.#client.kinds.tableWith((table) =>
+      ownerReferences.every((one) => table.of(one)),
+    );
+    return { object, kind, kinds };
+  }
+
+  async inspect(key: string): Promise<ActorInspection> {
+    return (await this.#client.door.ask('inspect', idOfKey(key))).value as ActorInspection;
+  }
+
+  async history(key: string): Promise<ActorHistory> {
+    const { kind, path } = await this.#kindOf(key);
+    const { changes } = await this.#client.history(wordOf(kind), path);
+    const commits = changes.map(({ time, revision, state, cause }) => ({
+      atMs: Date.parse(time),
+      revision: Number(revision),
+      state: state.to,
+      cause,
+    }));
+    return { key, commits };
+  }
+
+  async formerFamily(key: string): Promise<string[]> {
+    const { commits } = await this.history(key);
+    const update = commits.findLast(({ cause }) => cause.type === 'update' || cause.type === 'delete');
+    if (!update || !/^(deployments|(replica|stateful|daemon)sets|jobs)\./.test(key)) return [];
+    const { kind, kinds, path } = await this.#kindOf(key);
+    const asOf = String(update.revision - 1);
+    return this.#inTurn(async () => {
+      const root = await this.#client.get(kind.plural, path, { asOf });
+      const labelSelector = formatSelector(orThrow(selectorOf(labelSelectorIn(root))));
+      const items: Item[][] = [];
+      for (const plural of ['replicasets', 'pods']) {
+        const list = await this.#client.list(plural, {
+          namespace: root.metadata.namespace,
+          labelSelector,
+          asOf,
+        });
+        items.push(list.items.map((object) => itemOf(object, kinds.find(plural)!, kinds)));
+      }
+      return familyOf(key, items.flat());
+    });
+  }
+
+  async events(key: string): Promise<EventRow[]> {
+    const { kind } = await this.#kindOf(key);
+    const { namespace, name } = idOfKey(key);
+    const fieldSelector = `involvedObject.kind=${kind.kind},involvedObject.name=${name.replace(/[\\,=]/g, '\\$&')}`;
+    const { items } = await this.#client.list('events', { namespace, fieldSelector });
+    return (items.sort(byLastSeen).slice(-MAX_EVENTS).reverse() as Event[]).map((event) => ({
+      atMs: Date.parse(lastSeen(event) ?? '') || 0,
+      type: event.type ?? 'Normal',
+      reason: event.reason ?? '',
+      message: event.message ?? '',
+      count: event.series?.count ?? event.count ?? 1,
+    }));
+  }
+
+  async logs(key: string, container: string | undefined, previous: boolean): Promise<string> {
+    const parts: Uint8Array[] = [];
+    for await (const part of this.#client.logs(podPath(key), { ...LOG_LIMITS, container, previous }))
+      parts.push(Buffer.from(part));
+    return Buffer.concat(parts).toString();
+  }
+
+  why(key: string): Promise<PlacementReport> {
+    return this.#client.why(podPath(key));
+  }
+}
+
+function podPath(key: string): string {
+  const { plural, namespace, name } = idOfKey(key);
+  if (plural !== 'pods') throw new TroupeError('BAD_REQUEST', 'the object is not a pod');
+  return `${namespace}/${name}`;
+}

@@ -1,0 +1,34 @@
+// The one place where a whole object is prepared for the page. It removes the values of Secrets.
+import { LAST_APPLIED } from '../../schemas/object.ts';
+import { toYaml } from '../../schemas/yaml/print.ts';
+import type { ObjectDetails } from '../model/protocol.ts';
+import { itemOf, referencesOf } from '../model/summary.ts';
+import type { Found } from './source.ts';
+
+const HIDDEN = '(hidden)';
+
+const hideValues = (values: unknown): unknown =>
+  values ? Object.fromEntries(Object.keys(values).map((key) => [key, HIDDEN])) : undefined;
+
+export function detailsOf({ object, kind, kinds }: Found): ObjectDetails {
+  const { managedFields: _owners, annotations: all, ...metadata } = object.metadata;
+  const { [LAST_APPLIED]: _manifest, ...others } = all ?? {};
+  const annotations = Object.keys(others).length > 0 ? others : undefined;
+  // Other tools copy a Secret's values into annotations too.
+  const shown = kind.confidential
+    ? {
+        apiVersion: object.apiVersion,
+        kind: object.kind,
+        metadata: { ...metadata, annotations: hideValues(annotations) },
+        type: object.type,
+        immutable: object.immutable,
+        data: hideValues(object.data),
+      }
+    : { ...object, metadata: { ...metadata, annotations } };
+  const item = itemOf(object, kind, kinds);
+  const spec = (kind.plural === 'pods' ? object.spec : {}) as Record<string, { name: string }[] | undefined>;
+  const containers = [spec.containers, spec.initContainers, spec.ephemeralContainers].flatMap((list = []) =>
+    list.map(({ name }) => name),
+  );
+  return { item, yaml: toYaml(shown), containers, references: referencesOf(object, item, kinds) };
+}

@@ -1,0 +1,190 @@
+// Follows the kinds on the map for one page. Each kind has its own watch, so that one that is forbidden does not hide
+// the others. A regular probe finds new kinds and an unresponsive cluster. It also repeats the authorization, which a
+// watch passes only when it starts.
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { Client } from '../../messaging/client/index.ts';
+import { wordOf } from '../../messaging/client/target.ts';
+import { asTroupeError } from '../../messaging/envelope.ts';
+import { hasCode } from '../../schemas/errors.ts';
+import type { Kind } from '../../schemas/kind.ts';
+import { BUILT_IN, type KindTable } from '../../schemas/kinds.ts';
+import type { Item, Problem, Update } from '../model/protocol.ts';
+import { itemOf, mappedKinds, storedPlural } from '../model/summary.ts';
+
+const PROBE_MS = 2_000;
+const SILENT_MS = 4_000;
+/** Authorization is repeated at every nth probe. */
+const PROBES_PER_CHECK = 5;
+/** The least time between updates. */
+const BATCH_MS = 50;
+
+interface KindWatch {
+  readonly kind: Kind;
+  readonly stop: AbortController;
+  readonly keys: Set<string>;
+  isListed: boolean;
+  problem?: Problem;
+}
+
+export function problemOf(error: unknown): Problem {
+  const { code, message } = asTroupeError(error);
+  return { code, message };
+}
+
+export class Feed {
+  readonly #client: Client;
+  readonly #namespace: string;
+  readonly #signal: AbortSignal;
+  readonly #watches = new Map<string, KindWatch>();
+  /** Changes since the last update; undefined for a removal. */
+  #pending = new Map<string, Item | undefined>();
+  #kinds: KindTable = BUILT_IN;
+  #problem: Problem | undefined;
+  #isDirty = false;
+  #wake = (): void => {};
+
+  constructor(client: Client, namespace: string, signal: AbortSignal) {
+    this.#client = client;
+    this.#namespace = namespace;
+    this.#signal = signal;
+  }
+
+  async *updates(): AsyncGenerator<Update> {
+    const signal = this.#signal;
+    signal.addEventListener('abort', () => {
+      for (const { stop } of this.#watches.values()) stop.abort();
+      this.#wake();
+    });
+    void this.#probeUntilAborted();
+    while (!signal.aborted) {
+      if (!this.#isDirty) await new Promise<void>((resolve) => (this.#wake = resolve));
+      if (signal.aborted) return;
+      yield this.#take();
+      await this.#sleep(BATCH_MS);
+    }
+  }
+
+  #take(): Update {
+    const pending = [...this.#pending];
+    this.#pending = new Map();
+    this.#isDirty = false;
+    const watches = [...this.#watches.values()];
+    return {
+      nowMs: this.#client.clock.now(),
+      changed: pending.flatMap(([, item]) => item ?? []),
+      removed: pending.flatMap(([key, item]) => (item ? [] : key)),
+      isLoaded: watches.length > 0 && watches.every(({ isListed, problem }) => isListed || problem),
+      unreadable: Object.fromEntries(
+        watches.flatMap(({ kind, problem }) => (problem ? [[kind.kind, problem]] : [])),
+      ),
+      problem: this.#problem,
+    };
+  }
+
+  #changed(): void {
+    this.#isDirty = true;
+    this.#wake();
+  }
+
+  /** In real time, also when the cluster's is virtual. */
+  #sleep(ms: number): Promise<void> {
+    return sleep(ms, undefined, { signal: this.#signal }).catch(() => {});
+  }
+
+  async #probeUntilAborted(): Promise<void> {
+    for (let round = 0; !this.#signal.aborted; round += 1) {
+      const silence = setTimeout(() => {
+        this.#problem ??= { code: 'TIMEOUT', message: `no response for ${SILENT_MS / 1_000} s` };
+        this.#changed();
+      }, SILENT_MS).unref();
+      try {
+        this.#kinds = await this.#client.kinds.refresh();
+        const isDue = this.#problem !== undefined || round % PROBES_PER_CHECK === 0;
+        this.#problem = undefined;
+        this.#reconcile(isDue);
+      } catch (error) {
+        this.#problem = problemOf(error);
+        if (hasCode(error, 'UNAUTHORIZED', 'FORBIDDEN'))
+          for (const watch of this.#watches.values()) this.#fail(watch, error);
+      }
+      clearTimeout(silence);
+      this.#changed();
+      await this.#sleep(PROBE_MS);
+    }
+  }
+
+  #reconcile(isCheckDue: boolean): void {
+    if (this.#signal.aborted) return;
+    const wanted = new Map(mappedKinds(this.#kinds).map((kind) => [storedPlural(kind), kind]));
+    for (const [plural, watch] of this.#watches) {
+      if (wanted.has(plural)) continue;
+      this.#end(watch);
+      this.#watches.delete(plural);
+    }
+    for (const [plural, kind] of wanted) {
+      const old = this.#watches.get(plural);
+      if (old && !isCheckDue) continue;
+      if (old && !old.stop.signal.aborted) {
+        void this.#checkAccess(old);
+        continue;
+      }
+      const watch = {
+        kind,
+        stop: new AbortController(),
+        keys: new Set<string>(),
+        isListed: false,
+        problem: old?.problem,
+      };
+      this.#watches.set(plural, watch);
+      this.#watch(watch, old?.keys).catch((error: unknown) => this.#fail(watch, error));
+    }
+  }
+
+  async #checkAccess(watch: KindWatch): Promise<void> {
+    await this.#client
+      .list(wordOf(watch.kind), { namespace: this.#namespace, limit: 1 })
+      .catch((error: unknown) => {
+        if (hasCode(error, 'FORBIDDEN')) this.#fail(watch, error);
+      });
+  }
+
+  /** `former`: what an earlier watch of the kind left on the page. */
+  async #watch(watch: KindWatch, former: Iterable<string> = []): Promise<void> {
+    const { kind, keys, stop } = watch;
+    const stale = new Set(former);
+    for (const key of stale) keys.add(key);
+    const options = { namespace: this.#namespace, signal: stop.signal };
+    for await (const { type, object } of this.#client.watch(wordOf(kind), options)) {
+      if (stop.signal.aborted) return;
+      if (type !== 'BOOKMARK') {
+        const item = itemOf(object, kind, this.#kinds);
+        stale.delete(item.key);
+        this.#set(watch, item.key, type === 'DELETED' ? undefined : item);
+      } else if (!watch.isListed) {
+        for (const key of stale) this.#set(watch, key, undefined);
+        Object.assign(watch, { isListed: true, problem: undefined });
+        this.#changed();
+      }
+    }
+  }
+
+  #set({ keys }: KindWatch, key: string, item: Item | undefined): void {
+    if (item) keys.add(key);
+    else keys.delete(key);
+    this.#pending.set(key, item);
+    this.#changed();
+  }
+
+  /** During an outage the last known objects stay on the page. */
+  #fail(watch: KindWatch, error: unknown): void {
+    watch.problem = problemOf(error);
+    if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) watch.stop.abort();
+    else this.#end(watch);
+    this.#changed();
+  }
+
+  #end(watch: KindWatch): void {
+    watch.stop.abort();
+    for (const key of watch.keys) this.#set(watch, key, undefined);
+  }
+}

@@ -1,0 +1,72 @@
+// The JSON endpoints below /api, by name.
+import { idOfKey } from '../../messaging/identity.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { type ActorLog, MAX_KEYS } from '../model/protocol.ts';
+import { detailsOf } from './details.ts';
+import type { Source } from './source.ts';
+
+type Query = (source: Source, params: URLSearchParams) => Promise<unknown>;
+
+/** Keys become NATS subjects, so they must not contain wildcards or spaces. */
+const KEY = /^[\w-]{1,320}\.[\w=-]{1,200}\.[\w=-]{1,800}$/;
+
+function refuse(message: string): never {
+  throw new TroupeError('BAD_REQUEST', message);
+}
+
+function keysIn(params: URLSearchParams): string[] {
+  const keys = params.getAll('key');
+  if (keys.length > MAX_KEYS) refuse(`at most ${MAX_KEYS} keys are allowed`);
+  for (const key of keys)
+    if (!KEY.test(key) || !idOfKey(key).name) refuse('an object key must have the form pods.default.web');
+  return keys;
+}
+
+const keyIn = (params: URLSearchParams): string => keysIn(params)[0] ?? refuse('key is required');
+
+export const namespaceIn = (params: URLSearchParams): string => params.get('namespace') ?? '';
+
+function timeIn(params: URLSearchParams): number | undefined {
+  if (!params.has('at')) return undefined;
+  const atMs = Number(params.get('at') || Number.NaN);
+  return Math.abs(atMs) < 8e15 ? atMs : refuse('at must be a time in milliseconds');
+}
+
+/** Leaves out the actors that are gone or that the user may not get. */
+async function forEach<T>(params: URLSearchParams, read: (key: string) => Promise<T>): Promise<T[]> {
+  const keys = keysIn(params);
+  const skip = (error: unknown): never[] => {
+    if (hasCode(error, 'NOT_FOUND') || (keys.length > 1 && hasCode(error, 'FORBIDDEN', 'UNSUPPORTED')))
+      return [];
+    throw error;
+  };
+  return (await Promise.all(keys.map((key) => read(key).then((value) => [value], skip)))).flat() as T[];
+}
+
+export const QUERIES: ReadonlyMap<string, Query> = new Map<string, Query>([
+  ['session', (source) => source.session()],
+  [
+    'snapshot',
+    (source, params) => source.snapshot(namespaceIn(params), timeIn(params) ?? refuse('at is required')),
+  ],
+  ['oldest', (source, params) => source.oldestMs(namespaceIn(params))],
+  ['object', async (source, params) => detailsOf(await source.object(keyIn(params), timeIn(params)))],
+  ['actor', (source, params) => source.inspect(keyIn(params))],
+  [
+    'messages',
+    (source, params) =>
+      forEach(params, async (key): Promise<ActorLog> => {
+        const { messages = [], recordedSinceMs } = (await source.inspect(key)).owner ?? {};
+        return { key, messages, recordedSinceMs };
+      }),
+  ],
+  ['history', (source, params) => forEach(params, (key) => source.history(key))],
+  ['former', (source, params) => source.formerFamily(keyIn(params))],
+  ['events', (source, params) => source.events(keyIn(params))],
+  [
+    'logs',
+    (source, params) =>
+      source.logs(keyIn(params), params.get('container') || undefined, params.has('previous')),
+  ],
+  ['why', (source, params) => source.why(keyIn(params))],
+]);

@@ -1,0 +1,31 @@
+// Where the dashboard reads from: a cluster, or the recording of a simulation. A source cannot change anything.
+import type { ActorInspection } from '../../messaging/inspection.ts';
+import type { Kind } from '../../schemas/kind.ts';
+import type { KindTable } from '../../schemas/kinds.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import type { PlacementReport } from '../../schemas/placement-report.ts';
+import type { ActorHistory, EventRow, SessionInfo, Snapshot, Update } from '../model/protocol.ts';
+
+export interface Found {
+  readonly object: KubeObject;
+  readonly kind: Kind;
+  readonly kinds: KindTable;
+}
+
+/** An empty namespace stands for all. Every method can throw a TroupeError, such as `FORBIDDEN` or `NOT_FOUND`. */
+export interface Source {
+  session(): Promise<SessionInfo>;
+  /** Changes are merged until the next update is requested. */
+  follow(namespace: string, signal: AbortSignal): AsyncIterable<Update>;
+  snapshot(namespace: string, atMs: number): Promise<Snapshot>;
+  /** The start of the retained history. */
+  oldestMs(namespace: string): Promise<number>;
+  object(key: string, atMs: number | undefined): Promise<Found>;
+  inspect(key: string): Promise<ActorInspection>;
+  history(key: string): Promise<ActorHistory>;
+  /** The keys of an object's descendants before its last update. They may have been deleted since. */
+  formerFamily(key: string): Promise<string[]>;
+  events(key: string): Promise<EventRow[]>;
+  logs(key: string, container: string | undefined, isPrevious: boolean): Promise<string>;
+  why(key: string): Promise<PlacementReport>;
+}

@@ -1,0 +1,263 @@
+// The dashboard's four views in Chromium, on an embedded cluster. `UPDATE_SCREENSHOT=1` rewrites the README's image.
+import { resolve } from 'node:path';
+import type { Browser, Page } from 'playwright-core';
+import { type Cluster, startCluster } from 'troupe';
+import { Order } from '../../examples/kinds/order.ts';
+import { launchBrowser, type OpenPage, openPage } from '../support/browser.ts';
+import { deployment, openShop, SHOP_IMAGES } from '../support/shop.ts';
+
+const MARKUP = '<img src=x onerror="document.title=1">';
+
+let browser: Browser;
+let cluster: Cluster;
+let url: string;
+let opened: OpenPage | undefined;
+
+jest.setTimeout(120_000);
+
+beforeAll(async () => {
+  browser = await launchBrowser();
+  cluster = await startCluster({ nodes: 4, images: SHOP_IMAGES, definitions: [Order] });
+  ({ url } = await cluster.dashboard({ namespace: 'shop' }));
+  await openShop(cluster);
+  await cluster.actor(Order, 'shop/first').apply({ cents: 1_200, payWithinSeconds: 900 });
+  for (const name of ['web', 'api']) await ready(name);
+});
+
+afterEach(async () => {
+  const { page, errors = [], requests = [] } = opened ?? {};
+  await page?.context().close();
+  // Chromium logs every response with an error status.
+  expect(errors.filter((error) => !error.startsWith('Failed to load resource'))).toEqual([]);
+  expect(requests.filter((request) => new URL(request).hostname !== '127.0.0.1')).toEqual([]);
+});
+
+afterAll(() => Promise.all([browser?.close(), cluster?.close()]));
+
+async function open(route: string, options: Parameters<typeof openPage>[2] = {}): Promise<Page> {
+  opened = await openPage(
+    browser,
+    url.replace('map?', `${route}${route.includes('?') ? '&' : '?'}`),
+    options,
+  );
+  return opened.page;
+}
+
+const ready = (name: string) =>
+  cluster
+    .resource('deployments')
+    .ref(`shop/${name}`)
+    .until(({ metadata, spec, status }) => {
+      const counts = [status?.replicas, status?.updatedReplicas, status?.readyReplicas];
+      return (
+        status?.observedGeneration === metadata.generation &&
+        counts.every((count) => count === spec?.replicas)
+      );
+    });
+
+async function podOf(app: string): Promise<string> {
+  const { items } = await cluster.list('pods', { labelSelector: `app=${app}` });
+  return items.find(({ metadata }) => !metadata.deletionTimestamp)!.metadata.name;
+}
+
+const sees = (page: Page, selector: string, hasText?: string | RegExp) =>
+  page.locator(selector, { hasText }).first().waitFor();
+const misses = (page: Page, selector: string, hasText?: string) =>
+  page.locator(selector, { hasText }).first().waitFor({ state: 'detached' });
+const names = (page: Page, selector: string) => page.locator(`${selector} strong`).allTextContents();
+
+test('the map shows relations, puts problems first and opens an actor beside it', async () => {
+  const page = await open('map', { viewport: { width: 1400, height: 700 } });
+  await sees(page, '.problems a', 'ImagePullBackOff');
+  await sees(page, '.problems a', 'Insufficient cpu');
+  await sees(page, '.rows .row .object[data-health=good]', /StatefulSet/);
+  expect(page.url()).not.toContain('token');
+  expect((await names(page, '.row > .tree > .object')).slice(0, 2)).toEqual(['mailer', 'reports']);
+  expect(await names(page, '.rows .row:has-text("StatefulSet")')).toEqual([
+    'db',
+    'db',
+    'db-0',
+    'data-db-0',
+    'disk-1',
+  ]);
+  expect(await page.locator('.cell').count()).toBe(18);
+
+  const pod = await cluster.pod(`shop/${await podOf('web')}`).get();
+  await page.locator('.chip', { hasText: pod.metadata.name }).click();
+  await sees(page, '.panel .state.current', 'running');
+  await sees(page, '.panel .state.visited', 'placing');
+  expect(await names(page, '.nodes [data-related]')).toEqual([pod.spec!.nodeName]);
+  await page.mouse.move(0, 0);
+  if (process.env.UPDATE_SCREENSHOT === '1')
+    await page.screenshot({ path: resolve('docs/images/dashboard.png') });
+});
+
+test('the map is live, and filters by namespace, label and name', async () => {
+  const page = await open('map?namespace=kube-public');
+  await sees(page, '.empty', 'No workloads in kube-public');
+  await cluster.apply(deployment('late', 1) as never, { namespace: 'kube-public' });
+  await sees(page, '.chip[data-health=good]', 'late-');
+  await cluster.delete('deployments', 'kube-public/late');
+  await sees(page, '.empty', 'No workloads in kube-public');
+
+  await page.getByLabel('Namespace').selectOption('shop');
+  await sees(page, '.object', 'mailer');
+  await page.getByLabel('Label selector').fill('app in (web');
+  await sees(page, '.notice', 'unable to parse requirement');
+  await page.getByLabel('Label selector').fill('app in (web, db)');
+  await misses(page, '.object', 'mailer');
+  await page.waitForURL(/selector=app\+in.*db/);
+  await page.reload();
+  await sees(page, '.map[data-loaded=true]');
+  expect((await names(page, '.row > .tree > .object')).sort()).toEqual(['db', 'web']);
+  await page.getByLabel('Search').fill('nothing');
+  await sees(page, '.empty', 'No workloads match');
+});
+
+test('a pod shows why it is Pending, its timers and its Events', async () => {
+  const page = await open(`actor?object=pods.shop.${await podOf('reports')}`);
+  await sees(page, '.state.current', 'unschedulable');
+  await sees(page, '.taken .label', 'pod.unplaced');
+  await sees(page, 'table[aria-label=Scheduling] tr', /n4.*Insufficient cpu/);
+  await sees(page, '.vitals', /after replace.*Healthy.*h1, shard/);
+  await page.getByRole('link', { name: 'Events' }).click();
+  await sees(page, 'table[aria-label=Events] tr', 'FailedScheduling');
+  await page.getByRole('link', { name: 'Messages' }).click();
+  await sees(page, '.messages li', /object.create.*from ReplicaSet reports-/);
+});
+
+test('a custom kind has its own statechart, which follows its messages', async () => {
+  const page = await open('map');
+  await page.locator('.chip', { hasText: 'first' }).click();
+  await page.getByRole('link', { name: 'Open actor' }).click();
+  await sees(page, '.actor .state.current', 'unpaid');
+  await sees(page, '.vitals', 'after paymentTimeout');
+  expect((await page.locator('.state .name').allTextContents()).sort()).toEqual([
+    'cancelled',
+    'expired',
+    'shipped',
+    'shipping',
+    'unpaid',
+  ]);
+  await cluster.actor(Order, 'shop/first').send({ type: 'pay', payment: 'card' });
+  await sees(page, '.state.current', 'shipped');
+  await sees(page, '.messages li', /pay.*from admin.*shipping/);
+});
+
+test('names, annotations and log lines stay text, and Secrets stay hidden', async () => {
+  const pod = await podOf('web');
+  await cluster.patch('pods', `shop/${pod}`, { metadata: { annotations: { note: MARKUP } } });
+  await cluster.apply({
+    apiVersion: 'v1',
+    kind: 'Secret',
+    metadata: { name: 's' },
+    stringData: { password: 'hunter2' },
+  });
+  const page = await open(`actor?object=pods.shop.${pod}&tab=logs`);
+  await sees(page, '.details pre', MARKUP);
+  await page.getByRole('link', { name: 'YAML' }).click();
+  await sees(page, '.details pre', `note: ${MARKUP}`);
+  expect(await page.locator('main img').count()).toBe(0);
+  await page.goto(url.replace(/map.*/, `conversation?object=${encodeURIComponent(MARKUP)}`));
+  await sees(page, 'h1', MARKUP);
+  await sees(page, '.empty', 'an object key must have the form');
+  await page.goto(url.replace(/map.*/, 'actor?object=secrets.default.s&tab=yaml'));
+  await sees(page, '.details pre', 'password: (hidden)');
+  expect(await page.content()).not.toMatch(/hunter2|aHVudGVy/);
+});
+
+describe('after a rollout', () => {
+  let oldPod: string;
+  let beforeMs: number;
+  beforeAll(async () => {
+    oldPod = await podOf('web');
+    beforeMs = Date.now();
+    await cluster.patch('deployments', 'shop/web', {
+      spec: { template: { spec: { containers: [{ name: 'web', image: 'web:2' }] } } },
+    });
+    await ready('web');
+  });
+
+  test('the conversation runs from the client to the agents, and includes the deleted pods', async () => {
+    const page = await open('conversation?object=deployments.shop.web');
+    await sees(page, '.sequence li[title^="API to web: object.patch"]', 'by admin');
+    await sees(page, `.sequence li[title$="to ${oldPod}: object.delete"]`, 'stopping');
+    await sees(page, `.sequence li[title^="${await podOf('web')} to n"]`, 'run');
+    const kinds = await page.locator('.parties small').allTextContents();
+    expect([...new Set(kinds)]).toEqual(['Client', 'Deployment', 'ReplicaSet', 'Pod', 'Agent']);
+    await page.getByRole('link', { name: 'With facts and reconciles' }).click();
+    await sees(page, '.arrow.fact', 'ready');
+    await sees(page, '.sequence li', 'object.apply');
+  });
+
+  test('the map and the statechart follow the timeline', async () => {
+    const page = await open(`timeline?object=pods.shop.${oldPod}`);
+    await sees(page, '.panel h1', 'Does not exist');
+    await sees(page, '.timeline-bar', 'running');
+    await page.getByRole('slider').fill(String(beforeMs - 1));
+    await sees(page, '.chip[aria-current]', oldPod);
+    await sees(page, '.panel .state.current', 'running');
+    while ((await page.locator('.panel .state.current').textContent()) === 'running')
+      await page.getByLabel('Next change').click();
+    await sees(page, '.panel .state.current', 'stopping');
+
+    const track = (await page.getByRole('slider').boundingBox())!;
+    await page.mouse.move(track.x + track.width / 2, track.y + track.height / 2);
+    await page.mouse.down();
+    await page.mouse.move(track.x, track.y, { steps: 8 });
+    await page.mouse.up();
+    await sees(page, '.empty', 'No workloads in shop');
+    await page.keyboard.press('n');
+    await sees(page, '.connection', 'Live');
+    await sees(page, '.object', 'mailer');
+  });
+});
+
+test('the keyboard reaches every view, and the theme follows the system or the button', async () => {
+  const page = await open('map', { colorScheme: 'dark' });
+  const background = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor);
+  await sees(page, '.map[data-loaded=true]');
+  expect(await background()).toBe('rgb(17, 21, 28)');
+  await page.getByLabel('Switch between light and dark').click();
+  expect(await background()).toBe('rgb(245, 246, 248)');
+
+  await page.keyboard.type('/db-0');
+  await misses(page, '.object', 'mailer');
+  for (const key of ['Enter', 'j', 'j', 'ArrowRight', 'Enter']) await page.keyboard.press(key);
+  await sees(page, '.panel h1', 'db-0');
+  for (const [key, selector] of Object.entries({
+    2: '.actor',
+    3: '.sequence',
+    4: '.timeline-bar',
+    '?': '#shortcuts',
+  })) {
+    await page.keyboard.press(key);
+    await sees(page, selector);
+  }
+  await page.keyboard.press('Escape');
+  await page.keyboard.press('[');
+  await sees(page, '.connection', 'Past');
+  await page.goBack();
+  await sees(page, '.sequence');
+});
+
+test('the page says when it has no token, no cluster or no server', async () => {
+  await using own = await startCluster();
+  const dashboard = await own.dashboard();
+  opened = await openPage(browser, dashboard.url.split('#')[0]!);
+  const { page } = opened;
+  await sees(page, '.empty', 'A token is required');
+  await page.goto(dashboard.url);
+  await sees(page, '.nodes .object', 'n1');
+
+  const crash = await own.faults.crashHost('h1');
+  await sees(page, '[role=alert]', 'The cluster is not responding');
+  await sees(page, '.nodes .object', 'n1');
+  await crash.heal();
+  await own.apply(deployment('back', 1) as never);
+  await sees(page, '.chip', 'back-');
+  await misses(page, '[role=alert]');
+
+  await dashboard.close();
+  await sees(page, '[role=alert]', 'Disconnected');
+});
