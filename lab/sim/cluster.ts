@@ -1,5 +1,7 @@
 // The core of every simulation: one timeline, one network with its fault rules, the processes on it, and the trace.
 // Everything that is random derives from the seed.
+import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
+import { inNewestVersion } from '../../actors/kernel/registry/versions.ts';
 import { type ActorRecord, decodeRecord } from '../../actors/kernel/store/record.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import {
@@ -25,6 +27,8 @@ export interface SimClusterOptions {
   readonly drawnTies?: boolean;
   /** The trace keeps its events, not only its hash. */
   readonly keepsEvents?: boolean;
+  /** The trace names the states of these kinds as their machines do, whatever version is stored. */
+  readonly definitions?: readonly ActorDefinition[];
 }
 
 export class SimCluster {
@@ -37,9 +41,11 @@ export class SimCluster {
   readonly network: MemoryNetwork;
   readonly objects = new ObjectIndex();
   readonly #rules: NetworkRules;
+  readonly #versioned: readonly ActorDefinition[];
   readonly #starts = new Map<string, number>();
 
-  constructor({ seed, shards, drawnTies, keepsEvents = false }: SimClusterOptions) {
+  constructor({ seed, shards, drawnTies, keepsEvents = false, definitions = [] }: SimClusterOptions) {
+    this.#versioned = definitions.filter(({ upgrades }) => upgrades);
     this.shards = shards;
     this.random = seededRandom(seed);
     this.timeline = new Timeline(drawnTies ? this.random.fork('ties') : undefined);
@@ -95,7 +101,12 @@ export class SimCluster {
   protected committed(entry: Entry, record: ActorRecord | undefined): void {
     const { key } = entry;
     const object = (record ?? this.objects.at(key))?.object;
-    this.trace.commit(entry, record, object ? labelOf(object) : key);
+    const definition = this.#versioned.find(({ kind }) => key.startsWith(`${kind.plural}.`));
+    this.trace.commit(
+      entry,
+      record && inNewestVersion(record, definition, key),
+      object ? labelOf(object) : key,
+    );
     if (!record) this.objects.delete(key);
     else
       this.objects.set({

@@ -1,4 +1,5 @@
 // The simulated world of a scenario: production hosts and agents, the user's kinds, and simulated containers.
+import { DEFINITIONS } from '../../actors/host.ts';
 import type { ActorDefinition, EffectScope, PerformEffect } from '../../actors/kernel/registry/definition.ts';
 import { SIMULATED_CAPACITY } from '../../library/simulated-node.ts';
 import type { Client } from '../../messaging/client/index.ts';
@@ -40,7 +41,7 @@ export class SimWorld extends SimCluster implements LabWorld {
   #client: Client | undefined;
 
   constructor({ cluster, images }: Scenario, seed: Seed, definitions: readonly ActorDefinition[] = []) {
-    super({ seed, shards: SHARDS, keepsEvents: true });
+    super({ seed, shards: SHARDS, keepsEvents: true, definitions: [...DEFINITIONS, ...definitions] });
     this.addRule(LATENCY);
     this.runtimes = new SimContainers(this.objects, images, this.random.fork('containers'));
     this.hosts = Array.from({ length: cluster.hosts }, (_, index) => `h${index + 1}`);

@@ -5,7 +5,7 @@ import type { ChangeCause, ObjectChange } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { preciseTimestamp } from '../../../schemas/time.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
-import { newestVersion, upgraded, versionOf } from '../registry/versions.ts';
+import { inNewestVersion } from '../registry/versions.ts';
 import { type ActorRecord, decodeRecord } from '../store/record.ts';
 import { boundedDiff, diffOf } from './diff.ts';
 
@@ -31,7 +31,8 @@ export function changesOf(
   const changes: ObjectChange[] = [];
   let before: ActorRecord | undefined;
   for (const entry of entries) {
-    const after = inNewestVersion(entry, definition);
+    const stored = recordIn(entry);
+    const after = stored && inNewestVersion(stored, definition, entry.key);
     const diff = before && after && diffBytes > 0 && diffOf(before.object, after.object);
     const cause: ChangeCause = after ? causeOf(before, after, entry.createdAt) : { type: 'delete' };
     changes.push({
@@ -46,13 +47,6 @@ export function changesOf(
     before = after;
   }
   return changes;
-}
-
-/** A host writes the oldest version until it has heard the others, and versions can name states differently. */
-function inNewestVersion(entry: Entry, definition: ActorDefinition | undefined): ActorRecord | undefined {
-  const record = recordIn(entry);
-  const isOld = record && definition && versionOf(record) < newestVersion(definition);
-  return isOld ? upgraded(record, definition, entry.key) : record;
 }
 
 function causeOf(before: ActorRecord | undefined, after: ActorRecord, atMs: number): ChangeCause {

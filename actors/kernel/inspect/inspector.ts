@@ -16,7 +16,7 @@ import { recordIn } from '../history/changes.ts';
 import type { HostOptions } from '../host-options.ts';
 import { DEFAULT_LIMITS, type VerbHost } from '../registry/definition.ts';
 import { hasHost } from '../registry/hosted.ts';
-import { newestVersion, upgraded, versionOf } from '../registry/versions.ts';
+import { inNewestVersion } from '../registry/versions.ts';
 import { MessageLog, timerName } from './message-log.ts';
 import { statechartOf } from './statechart.ts';
 
@@ -102,10 +102,7 @@ export class Inspector {
     const stored = entry && recordIn(entry);
     if (!stored) return undefined;
     const definition = this.host.registry.get(id.plural);
-    const isOld = definition && versionOf(stored) < newestVersion(definition);
-    const { value, settled, deadlines, quarantine } = (
-      isOld ? upgraded(stored, definition, entry.key) : stored
-    ).actor;
+    const { value, settled, deadlines, quarantine } = inNewestVersion(stored, definition, entry.key).actor;
     const timers = Object.entries(deadlines).map(([name, dueMs]) => ({ name: timerName(name), dueMs }));
     return { revision: entry.revision, state: value, settled, timers, quarantine };
   }

@@ -31,6 +31,17 @@ export function upgraded(record: ActorRecord, definition: ActorDefinition, key: 
   return steps.reduce((older, { up }) => up(older), record);
 }
 
+/** For display. A host writes the oldest version until it has heard the others, and versions can rename states. */
+export function inNewestVersion(
+  record: ActorRecord,
+  definition: ActorDefinition | undefined,
+  key: string,
+): ActorRecord {
+  return definition && versionOf(record) < newestVersion(definition)
+    ? upgraded(record, definition, key)
+    : record;
+}
+
 /** A record as it is stored for hosts that read up to `version`. */
 export function downgraded(record: ActorRecord, definition: ActorDefinition, version: number): ActorRecord {
   const steps = (definition.upgrades ?? []).slice(version - 1).reverse();
