@@ -27,16 +27,12 @@ export async function startTroupe(syncAlways: boolean): Promise<Side> {
     rmSync(home, { recursive: true, force: true });
   };
   process.once('exit', stop);
-  troupe(
-    'up',
-    '--detach',
-    '--runtime=simulated',
-    `--node=n${NODES - 1}`,
-    ...(syncAlways ? ['--sync-always'] : []),
-  );
+  troupe('up', '--detach', '--runtime=simulated', '--node=local', ...(syncAlways ? ['--sync-always'] : []));
+  // It is much larger than the other nodes, and would get most pods.
+  troupe('cordon', 'local');
   const context = (await loadContext(place.context))!;
   const troop = troopOn({ servers: context.server, creds: context.creds }, home);
-  await troop.spawn('nodes', String(NODES - 1));
+  await troop.spawn('nodes', String(NODES));
   const api = new Api(await retry(async () => endpointIn(place.kubeconfig)));
   const [nats] = serverProcesses(place.nats);
   const version = /\d+\.\d+\.\d+/.exec(String(execFileSync(`/proc/${nats}/exe`, ['--version'])));
