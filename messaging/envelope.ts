@@ -34,6 +34,11 @@ export const HEADER = {
   window: 'Troupe-Window',
   /** Streams: bytes of the channel that have been read in all. */
   credit: 'Troupe-Credit',
+  /**
+   * Between a gateway and a host. On a watch request: the gateway accepts batches. On a response: the body is a batch of
+   * watch events, one a line, and this is the resource version of the last.
+   */
+  batch: 'Troupe-Batch',
   /** What an apply did: `created`, `configured` or `unchanged`. */
   result: 'Troupe-Result',
   /** Warnings about an accepted request, a JSON list of sentences. */

@@ -14,6 +14,8 @@ export interface ListOf {
 }
 
 export interface Form {
+  /** Objects are shown whole, so a host's bytes can be forwarded. */
+  readonly isPlain?: boolean;
   one(object: KubeObject): unknown;
   list(list: ListOf): unknown;
   /** Of a watch; its events come in their order. */
@@ -27,7 +29,7 @@ export function formOf(asked: Asked, kind: Kind): Form {
   if (as === 'Table') return tableForm(asked, kind);
   if (as === 'PartialObjectMetadata' || as === 'PartialObjectMetadataList')
     return managedForm(METADATA, kind);
-  return managedForm(plainForm(kind), kind);
+  return Object.assign(managedForm(plainForm(kind), kind), { isPlain: true });
 }
 
 /** Adds the managedFields that are implied and not stored. */

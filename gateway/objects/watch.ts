@@ -53,8 +53,10 @@ export async function watchObjects(
         }
         if (start.isMarked) outlet.push(lineOf(form.event(bookmark(kind, resourceVersion, INITIAL_END))));
         const criteria = { ...selectorsOf(query), resourceVersion, signal: over.signal };
-        for await (const event of client.door.changes(id, criteria)) {
-          if (event.type !== 'BOOKMARK' || isMarked) outlet.push(lineOf(form.event(event)));
+        const events = form.isPlain ? client.door.batches(id, criteria) : client.door.changes(id, criteria);
+        for await (const event of events) {
+          if (event.type === 'BATCH') outlet.push(event.lines);
+          else if (event.type !== 'BOOKMARK' || isMarked) outlet.push(lineOf(form.event(event)));
         }
       } catch (error) {
         // An answer that has begun can tell only here what went wrong.

@@ -10,7 +10,7 @@ import type { Options } from '../verb-options.ts';
 import { type Listed, readList } from './listing.ts';
 import { type ApiAnswer, ask, pauseAfter, type Requester } from './request.ts';
 import type { WatchEvent } from './types.ts';
-import { type WatchCriteria, watchStream } from './watch-stream.ts';
+import { batchStream, type WatchBatch, type WatchCriteria, watchStream } from './watch-stream.ts';
 
 export interface ChangesCriteria extends WatchCriteria {
   readonly resourceVersion: string;
@@ -82,7 +82,20 @@ export class Door {
    * Errors: `GONE` if the changes are no longer retained, `UNAVAILABLE` if no host responds within the request
    * timeout.
    */
-  async *changes(id: ActorId, criteria: ChangesCriteria): AsyncGenerator<WatchEvent> {
+  changes(id: ActorId, criteria: ChangesCriteria): AsyncGenerator<WatchEvent> {
+    return this.#resumed(watchStream, id, criteria);
+  }
+
+  /** @internal Like {@link changes}, for a gateway that forwards events without decoding them. */
+  batches(id: ActorId, criteria: ChangesCriteria): AsyncGenerator<WatchEvent | WatchBatch> {
+    return this.#resumed(batchStream, id, criteria);
+  }
+
+  async *#resumed<T extends WatchEvent | WatchBatch>(
+    open: (requester: Requester, id: ActorId, criteria: WatchCriteria) => AsyncGenerator<T>,
+    id: ActorId,
+    criteria: ChangesCriteria,
+  ): AsyncGenerator<T> {
     const { clock, random, signal, requestTimeoutMs } = this.#requester;
     let { resourceVersion } = criteria;
     let failures = 0;
@@ -91,10 +104,10 @@ export class Door {
     const isOver = () => signal.aborted || criteria.signal?.aborted === true;
     while (!isOver()) {
       try {
-        for await (const event of watchStream(this.#requester, id, { ...criteria, resourceVersion })) {
+        for await (const event of open(this.#requester, id, { ...criteria, resourceVersion })) {
           failures = 0;
           aloneSince = undefined;
-          resourceVersion = event.object.metadata.resourceVersion ?? resourceVersion;
+          resourceVersion = versionOf(event) ?? resourceVersion;
           yield event;
         }
       } catch (error) {
@@ -107,6 +120,10 @@ export class Door {
       failures += 1;
     }
   }
+}
+
+function versionOf(event: WatchEvent | WatchBatch): string | undefined {
+  return event.type === 'BATCH' ? event.resourceVersion : event.object.metadata.resourceVersion;
 }
 
 function bodyOf(current: KubeObject, wanted: KubeObject): object {

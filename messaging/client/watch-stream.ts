@@ -3,7 +3,7 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import { decode, HEADER } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
-import type { Message, Timer } from '../ports.ts';
+import type { Headers, Message, Timer } from '../ports.ts';
 import { InOrder } from './in-order.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { type Requester, requestHeaders } from './request.ts';
@@ -17,14 +17,50 @@ export interface WatchCriteria {
   readonly signal?: AbortSignal;
 }
 
+/** Watch events as the Kubernetes API sends them: lines of JSON, with implied `managedFields`. */
+export interface WatchBatch {
+  readonly type: 'BATCH';
+  readonly lines: Uint8Array;
+  /** Of the last event. */
+  readonly resourceVersion: string;
+}
+
 const EMPTY = new Uint8Array(0);
 
 /** Errors: why the watch ended; `GONE` when the revision is no longer kept. */
-export async function* watchStream(
+export function watchStream(
   requester: Requester,
   id: ActorId,
   criteria: WatchCriteria,
 ): AsyncGenerator<WatchEvent> {
+  return decodedStream(requester, id, criteria, {}, eventOf);
+}
+
+/** Like {@link watchStream}, but in batches. Bookmarks, and all events of an older host, come one by one. */
+export function batchStream(
+  requester: Requester,
+  id: ActorId,
+  criteria: WatchCriteria,
+): AsyncGenerator<WatchEvent | WatchBatch> {
+  return decodedStream(
+    requester,
+    id,
+    criteria,
+    { [HEADER.batch]: '1' },
+    (message): WatchEvent | WatchBatch => {
+      const resourceVersion = message.headers[HEADER.batch];
+      return resourceVersion ? { type: 'BATCH', lines: message.data, resourceVersion } : eventOf(message);
+    },
+  );
+}
+
+async function* decodedStream<T>(
+  requester: Requester,
+  id: ActorId,
+  criteria: WatchCriteria,
+  headers: Headers,
+  read: (message: Message) => T,
+): AsyncGenerator<T> {
   const { bus, clock, subjects, signal } = requester;
   const { labelSelector, fieldSelector, resourceVersion } = criteria;
   const options = { labelSelector, fieldSelector, resourceVersion };
@@ -40,7 +76,7 @@ export async function* watchStream(
   let answerer: string | undefined;
   try {
     const answers = bus.stream(subjects.api('watch', id), EMPTY, {
-      headers: requestHeaders(requester, options),
+      headers: { ...requestHeaders(requester, options), ...headers },
       idleMs: CLIENT_LIMITS.watchIdleMs,
       signal: any.signal,
     });
@@ -49,8 +85,8 @@ export async function* watchStream(
       const { [HEADER.sequence]: number, [HEADER.id]: by } = message.headers;
       answerer ??= by;
       if (by !== answerer) throw new TroupeError('TIMEOUT', 'the watch was answered twice');
-      for (const { data } of order.take(message, number === undefined ? undefined : Number(number))) {
-        yield eventOf(decode(data));
+      for (const next of order.take(message, number === undefined ? undefined : Number(number))) {
+        yield read(next);
       }
       if (!order.isMissing) {
         missing?.cancel();
@@ -65,8 +101,8 @@ export async function* watchStream(
   }
 }
 
-function eventOf(value: unknown): WatchEvent {
-  const event = value as Partial<WatchEvent> | undefined;
+function eventOf({ data }: Message): WatchEvent {
+  const event = decode(data) as Partial<WatchEvent> | undefined;
   if (typeof event?.type === 'string' && typeof event.object?.metadata === 'object') {
     return event as WatchEvent;
   }

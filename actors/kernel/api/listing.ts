@@ -1,7 +1,7 @@
 // Selects the objects of a list or watch by namespace, labels and fields. Selectors are never ignored:
 // a list that shows too much makes a pruning client delete the innocent.
 
-import { fromToken } from '../../../messaging/identity.ts';
+import { idOfKey } from '../../../messaging/identity.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
@@ -52,8 +52,7 @@ export function passes(object: KubeObject, { labels, fields }: Criteria): boolea
 }
 
 export function inNamespace(key: string, namespace: string): boolean {
-  if (namespace === '') return true;
-  return fromToken(key.split('.')[1] ?? '') === namespace;
+  return namespace === '' || idOfKey(key).namespace === namespace;
 }
 
 /** The matching objects in key order. Values are decoded only for selectors. */

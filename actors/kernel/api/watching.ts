@@ -2,18 +2,26 @@
 // that is gone is noticed by the keep-alive; one that is too slow is cut off by the NATS server, not waited for here.
 // All that is sent is numbered, so that the client notices when something of it was lost on the way.
 
-import { encode, HEADER } from '../../../messaging/envelope.ts';
+import { asTroupeError, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { Bus, Clock, Headers, Message } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { inVersion } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { changesSince } from '../store/history.ts';
-import { objectRevisionOf, present, presentRecord } from '../store/record.ts';
+import { presentRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
-import type { Change, ViewEntry } from '../store/view-entry.ts';
+import type { Change } from '../store/view-entry.ts';
 import { ConversionQueue } from './conversion-queue.ts';
-import { type Criteria, inNamespace, passes, selected } from './listing.ts';
+import { type Criteria, inNamespace, selected } from './listing.ts';
+import {
+  type ChangeType,
+  type EncodedEvent,
+  EventBatch,
+  encodeChange,
+  encodeEvent,
+  objectOf,
+  typeOf,
+} from './watch-events.ts';
 
 /** How often a watcher is asked whether it is still there, and told that its host is. */
 const KEEP_ALIVE_MS = 5_000;
@@ -38,8 +46,6 @@ export interface WatchRequest {
   readonly signal: AbortSignal;
 }
 
-type EventType = 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK';
-
 /** Streams until the client leaves or the time is over. Errors: `GONE`; `UNAVAILABLE` when the client should resume. */
 export async function streamWatch(request: WatchRequest): Promise<void> {
   if (request.message.reply !== undefined) await new WatchSender(request).run();
@@ -51,6 +57,8 @@ class WatchSender {
   private readonly cleanups: (() => void)[] = [];
   private failure: TroupeError | undefined;
   private readonly converting: ConversionQueue | undefined;
+  /** Set if the client accepts batches. */
+  private readonly batch: EventBatch | undefined;
   private sent = 0;
   private unflushedBytes = 0;
 
@@ -59,6 +67,11 @@ class WatchSender {
     const { convertAll } = request.kind;
     this.converting =
       convertAll && new ConversionQueue(convertAll, ({ code, message }) => this.fail(code, message));
+    const { message, clock, bus } = request;
+    if (message.headers[HEADER.batch] === undefined) return;
+    this.batch = new EventBatch(clock, bus.maxPayloadBytes, ({ data, resourceVersion }) =>
+      this.respond(data, { [HEADER.batch]: resourceVersion }),
+    );
   }
 
   async run(): Promise<void> {
@@ -71,13 +84,16 @@ class WatchSender {
       while (!signal.aborted && clock.monotonic() < endsAt) {
         await clock.sleep(Math.min(KEEP_ALIVE_MS, endsAt - clock.monotonic()), signal);
         // A bookmark must not overtake earlier events.
+        this.batch?.flush();
         if (this.converting?.draining) continue;
         if (this.isOpen && clock.monotonic() < endsAt && (await isGone(this.request, this.numbered())))
           return;
       }
+      this.batch?.flush();
       if (this.failure) throw this.failure;
       if (!signal.aborted) message.respond(new Uint8Array(), { [HEADER.end]: 'ok' });
     } finally {
+      this.batch?.clear();
       for (const cleanup of this.cleanups) cleanup();
     }
   }
@@ -111,7 +127,7 @@ class WatchSender {
     let revision = typeof from === 'number' ? from : view.revision;
     for (const seen of from === 'objects' ? selected(view, kind.plural, criteria) : []) {
       if (!this.isOpen) return;
-      this.send('ADDED', shown(seen));
+      this.send('ADDED', presentRecord(seen.record, seen.revision));
       seen.compact();
       if (this.isFull) await this.flush();
     }
@@ -130,31 +146,46 @@ class WatchSender {
   }
 
   private show(change: Change): void {
-    const { criteria } = this.request;
+    const { criteria, kind } = this.request;
     if (!inNamespace(change.key, criteria.namespace) || !this.isOpen) return;
     try {
-      const event = eventOf(change, criteria);
-      if (event) this.send(event.type, event.object);
+      const type = typeOf(change, criteria);
+      if (!type) return;
+      if (this.converting) this.send(type, objectOf(change, type));
+      else this.publish(type, (forGateway) => encodeChange(change, type, kind, forGateway));
     } catch (error) {
       this.fail('UNAVAILABLE', `an event could not be sent: ${String(error)}`);
     }
   }
 
-  private send(type: EventType, object: unknown): void {
+  private send(type: ChangeType | 'BOOKMARK', object: KubeObject): void {
     if (!this.isOpen) return;
-    if (this.converting) this.converting.push(object as KubeObject, (result) => this.publish(type, result));
-    else this.publish(type, object);
+    const publish = (result: KubeObject) =>
+      this.publish(type, (forGateway) => encodeEvent(type, result, this.request.kind, forGateway));
+    if (this.converting) this.converting.push(object, publish);
+    else publish(object);
   }
 
   private get isFull(): boolean {
     return this.unflushedBytes + (this.converting?.bytes ?? 0) > FLUSH_BYTES;
   }
 
-  private publish(type: EventType, object: unknown): void {
+  /** Bookmarks are not batched, because a gateway drops those that its client did not ask for. */
+  private publish(type: ChangeType | 'BOOKMARK', encoded: (forGateway: boolean) => EncodedEvent): void {
+    if (type !== 'BOOKMARK' && this.batch?.add(encoded(true))) return;
+    this.batch?.flush();
+    this.respond(encoded(false).data);
+  }
+
+  private respond(data: Uint8Array, headers?: Headers): void {
     if (!this.isOpen) return;
-    const data = encode({ type, object: inVersion(object as KubeObject, this.request.kind) });
     this.unflushedBytes += data.length;
-    this.request.message.respond(data, this.numbered());
+    try {
+      this.request.message.respond(data, Object.assign(this.numbered(), headers));
+    } catch (error) {
+      const { code, message } = asTroupeError(error);
+      this.fail(code === 'TOO_LARGE' ? code : 'UNAVAILABLE', `an event could not be sent: ${message}`);
+    }
   }
 
   private async flush(): Promise<void> {
@@ -185,22 +216,8 @@ async function isGone({ kind, view, message, bus }: WatchRequest, headers: Heade
   }
 }
 
-function eventOf({ now, before, revision }: Change, criteria: Criteria) {
-  // Only the actor's own state has changed.
-  if (now && before && objectRevisionOf(now) <= before.revision) return undefined;
-  const isIn = now !== undefined && passes(now.record.object, criteria);
-  const wasIn = before !== undefined && passes(before.record.object, criteria);
-  if (isIn) return { type: wasIn ? ('MODIFIED' as const) : ('ADDED' as const), object: shown(now) };
-  if (wasIn) return { type: 'DELETED' as const, object: present((now ?? before).record.object, revision) };
-  return undefined;
-}
-
-function shown(seen: ViewEntry): KubeObject {
-  return presentRecord(seen.record, seen.revision);
-}
-
-function bookmark(kind: Kind, revision: number, initial: boolean) {
+function bookmark(kind: Kind, revision: number, initial: boolean): KubeObject {
   const annotations = initial ? { 'k8s.io/initial-events-end': 'true' } : undefined;
   const metadata = { resourceVersion: String(revision), ...(annotations && { annotations }) };
-  return { kind: kind.kind, apiVersion: kind.apiVersion, metadata };
+  return { kind: kind.kind, apiVersion: kind.apiVersion, metadata } as unknown as KubeObject;
 }
