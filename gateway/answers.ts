@@ -58,6 +58,8 @@ export interface Written {
 const compressed = promisify(gzip);
 /** So much is written before it is looked whether somebody reads. */
 const CHUNK_BYTES = 256 * 1_024;
+/** A body up to this size fits in the socket's buffer, and leaves with its headers in one write. */
+const SMALL_BYTES = 16 * 1_024;
 
 /** Errors: `STREAM_BROKEN` when the client has gone or does not read. */
 export async function write(answer: Answer, to: Written): Promise<void> {
@@ -92,6 +94,7 @@ async function writeValue(answer: ValueAnswer, to: Written): Promise<void> {
   if (isCompressed) response.setHeader('Content-Encoding', 'gzip');
   if (warnings && warnings.length > 0) response.setHeader('Warning', warnings.map(warningOf));
   response.writeHead(status);
+  if (body.length <= SMALL_BYTES) return void response.end(body);
   const { send } = outletOf(to);
   for (let at = 0; at < body.length; at += CHUNK_BYTES) await send(body.subarray(at, at + CHUNK_BYTES));
   response.end();

@@ -29,16 +29,18 @@ export async function exchange(
   world: ExchangeWorld,
 ): Promise<void> {
   const { routes, clock, limits, trace } = world;
-  const left = new AbortController();
-  const either = anyOf(left.signal, world.ending);
-  response.once('close', () => left.abort());
+  // Most requests never need a signal, and creating and aborting one is costly.
+  let either: ReturnType<typeof anyOf> | undefined;
+  const signal = (): AbortSignal => {
+    either ??= anyOf(closeSignal(response), world.ending);
+    return either.signal;
+  };
   response.on('error', () => {});
   const to = { response, clock, limits, acceptEncoding: request.headers['accept-encoding'] };
   let caller: Caller | undefined;
   try {
     caller = await authorizeRequest(world.client, request);
     const { who, client } = caller;
-    const { signal } = either;
     const asked = askedBy({ request, who, client, signal, clock, bodyBytes: limits.bodyBytes });
     await write(await routes(asked), to);
   } catch (error) {
@@ -50,9 +52,16 @@ export async function exchange(
       await write(refusalOf(error), to).catch(() => response.destroy());
     }
   } finally {
-    either.release();
+    either?.release();
     caller?.release?.();
   }
+}
+
+function closeSignal(response: ServerResponse): AbortSignal {
+  const closed = new AbortController();
+  if (response.destroyed) closed.abort();
+  else response.once('close', () => closed.abort());
+  return closed.signal;
 }
 
 function note(trace: Trace, request: IncomingMessage, error: unknown): void {

@@ -27,7 +27,8 @@ export interface AskedBy {
   readonly request: IncomingMessage;
   readonly who: UserInfo | undefined;
   readonly client: Client;
-  readonly signal: AbortSignal;
+  /** Called on first use. */
+  readonly signal: () => AbortSignal;
   readonly clock: Clock;
   /** Bound on the body. */
   readonly bodyBytes: number;
@@ -40,7 +41,19 @@ export function askedBy({ request, who, client, signal, clock, bodyBytes }: Aske
     const bytes = await bytesOf(request, bodyBytes);
     return bytes.length === 0 ? undefined : decodeBody(bytes, headers['content-type']);
   };
-  return { method, path, query, headers, who, client, signal, clock, body };
+  return {
+    method,
+    path,
+    query,
+    headers,
+    who,
+    client,
+    clock,
+    body,
+    get signal() {
+      return signal();
+    },
+  };
 }
 
 export function partsOf({ url = '/' }: IncomingMessage): { path: string; query: URLSearchParams } {
@@ -59,10 +72,12 @@ async function bytesOf(request: IncomingMessage, most: number): Promise<Buffer> 
   const encoding = request.headers['content-encoding'] ?? 'identity';
   if (encoding !== 'identity')
     throw new TroupeError('BAD_REQUEST', `unsupported content encoding ${encoding}`);
+  const declared = Number(request.headers['content-length'] ?? 0);
+  if (declared > most) throw tooLarge(most);
+  // A small body arrives with its headers.
+  if (declared > 0 && request.readableLength === declared) return request.read() as Buffer;
   const chunks: Buffer[] = [];
-  let length = Number(request.headers['content-length'] ?? 0);
-  if (length > most) throw tooLarge(most);
-  length = 0;
+  let length = 0;
   try {
     for await (const chunk of request) {
       length += chunk.length;

@@ -13,8 +13,8 @@ const PLAIN = /^[A-Za-z0-9-]+$/;
 
 /** One name as one token. The empty text becomes `_`. */
 export function toToken(text: string): string {
-  if (PLAIN.test(text)) return text;
   if (text === '') return '_';
+  if (PLAIN.test(text)) return text;
   return text.replace(/[^A-Za-z0-9-]/gu, (character) => (character === '.' ? '_' : hex(character)));
 }
 
@@ -38,13 +38,21 @@ function hex(character: string): string {
   return out;
 }
 
-/** `pods.default.web`, `nodes._.n1`. */
-export function keyOf(id: ActorId): string {
-  return `${id.plural}.${toToken(id.namespace)}.${toToken(id.name)}`;
-}
-
 /** Every listener of a change parses the same key. */
 let lastParsed: { readonly key: string; readonly id: ActorId } | undefined;
+/** One message asks many times for the key and shard of the same actor. */
+const last = { plural: '', namespace: '', name: '', key: '._._', hash: -1 };
+
+/** `pods.default.web`, `nodes._.n1`. */
+export function keyOf({ plural, namespace, name }: ActorId): string {
+  if (name === last.name && namespace === last.namespace && plural === last.plural) return last.key;
+  last.key = `${plural}.${toToken(namespace)}.${toToken(name)}`;
+  last.plural = plural;
+  last.namespace = namespace;
+  last.name = name;
+  last.hash = -1;
+  return last.key;
+}
 
 /** The inverse of {@link keyOf}. */
 export function idOfKey(key: string): ActorId {
@@ -59,7 +67,9 @@ export function idOfKey(key: string): ActorId {
 
 /** The slice of all identities this one belongs to: FNV-1a over its key, so that any language can compute it. */
 export function shardOf(id: ActorId, shards: number): number {
-  return hashOf(keyOf(id)) % shards;
+  const key = keyOf(id);
+  if (last.hash < 0) last.hash = hashOf(key);
+  return last.hash % shards;
 }
 
 /** FNV-1a, 32 bits, of the UTF-16 code units; keys are ASCII. */

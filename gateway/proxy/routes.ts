@@ -11,16 +11,16 @@ const UNSERVED = unserved().message;
 /** APIServices are consulted only for a path that `local` does not serve. */
 export function withProxies(world: ProxyWorld, aggregation: Aggregation, local: Routes): Routes {
   return async (asked) => {
-    const { path, who, client, signal } = asked;
+    const { path, who, client } = asked;
     const answer = (upstream: Upstream): Answer => ({
-      own: (response) => forward(upstream, response, signal),
+      own: (response) => forward(upstream, response, asked.signal),
     });
-    if (PROXY_PATH.test(path)) return answer(await proxyUpstream({ ...world, client }, path, signal));
+    if (PROXY_PATH.test(path)) return answer(await proxyUpstream({ ...world, client }, path, asked.signal));
     try {
       return await local(asked);
     } catch (error) {
       const upstream =
-        who && (error as Error).message === UNSERVED && (await aggregation.upstream(path, who, signal));
+        who && (error as Error).message === UNSERVED && (await aggregation.upstream(path, who, asked.signal));
       if (!upstream) throw error;
       return answer(upstream);
     }

@@ -50,15 +50,24 @@ export class HistoryIndex {
     if (this.secretsOnly && !isSecret(key)) return;
     const sizeBytes = (write.sizeBytes ?? 0) + key.length + OVERHEAD_BYTES;
     const before = this.current.get(key);
-    const cause = { key, by: revision, sinceMs: atMs };
-    if (before && (isSecret(key) || key === MARK_KEY)) this.urgent.push({ ...cause, ...before });
-    else if (before) this.retain({ ...cause, ...before });
+    if (before) {
+      // Objects built by spreading take three times the memory.
+      const obsolete = {
+        key,
+        revision: before.revision,
+        sizeBytes: before.sizeBytes,
+        by: revision,
+        sinceMs: atMs,
+      };
+      if (isSecret(key) || key === MARK_KEY) this.urgent.push(obsolete);
+      else this.retain(obsolete);
+    }
     if (write.sizeBytes !== undefined) {
       this.current.set(key, { revision, sizeBytes });
       return;
     }
     this.current.delete(key);
-    if (!this.secretsOnly) this.retain({ ...cause, revision, sizeBytes });
+    if (!this.secretsOnly) this.retain({ key, revision, sizeBytes, by: revision, sinceMs: atMs });
   }
 
   /** The oldest history: all that was obsolete at `untilMs`, and more until at most `keepBytes` remain. */

@@ -4,7 +4,6 @@
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { View } from '../../kernel/store/view.ts';
-import type { Change } from '../../kernel/store/view-entry.ts';
 import { referencedKeys } from './references.ts';
 
 const CLAIMS = 'persistentvolumeclaims';
@@ -12,7 +11,7 @@ const CLAIMS = 'persistentvolumeclaims';
 interface Bound {
   readonly node: string;
   readonly uid: string | undefined;
-  readonly keys: ReadonlySet<string>;
+  readonly keys: readonly string[];
 }
 
 export class BoundPods {
@@ -25,7 +24,7 @@ export class BoundPods {
       this.set(seen.key, seen.record.object);
       seen.compact();
     }
-    view.onChange((change) => this.take(change));
+    view.onChange(({ key, now }) => this.set(key, now?.record.object), ['pods']);
   }
 
   /** True when the pod with this key is bound to the node. */
@@ -41,16 +40,12 @@ export class BoundPods {
   /** True when this very pod is bound to the node and refers to the object with this key. */
   refers(node: string, pod: { readonly key: string; readonly uid: string }, key: string): boolean {
     const bound = this.pods.get(pod.key);
-    return bound?.node === node && bound.uid === pod.uid && bound.keys.has(key);
+    return bound?.node === node && bound.uid === pod.uid && bound.keys.includes(key);
   }
 
   /** Keys of the claims that pods bound to the node use. */
   claimsOn(node: string): string[] {
     return [...(this.counts.get(node)?.keys() ?? [])].filter((key) => idOfKey(key).plural === CLAIMS);
-  }
-
-  private take({ key, now }: Change): void {
-    if (key.startsWith('pods.')) this.set(key, now?.record.object);
   }
 
   private set(key: string, pod: KubeObject | undefined): void {
@@ -59,7 +54,7 @@ export class BoundPods {
     this.pods.delete(key);
     const node = (pod?.spec as { nodeName?: string } | undefined)?.nodeName;
     if (!pod || !node) return;
-    const bound = { node, uid: pod.metadata.uid, keys: referencedKeys(pod) };
+    const bound = { node, uid: pod.metadata.uid, keys: [...referencedKeys(pod)] };
     this.pods.set(key, bound);
     this.count(bound, 1);
   }
