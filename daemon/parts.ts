@@ -87,7 +87,8 @@ export function spawnRole(role: Role, words: readonly string[], place: Place): S
       detached: true,
       cwd: '/',
       stdio: [stdin, log, log],
-      env,
+      // With its default of one arena per thread, glibc keeps much of the freed memory.
+      env: { MALLOC_ARENA_MAX: '2', ...env },
     }),
   );
   closeSync(log);

@@ -58,7 +58,7 @@ export interface SupervisorProcess {
   readonly directory: string;
   readonly clock: Clock;
   readonly signal: AbortSignal;
-  readonly out: Output;
+  readonly out: Pick<Output, 'write'>;
 }
 
 /** `troupe up --supervise`: the supervisor as a process. Resolves to its exit code. Errors: `SETUP`. */

@@ -3,6 +3,7 @@
 
 import type { Command } from 'commander';
 import { contextPath, DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
+import { limitHeapGrowth } from '../../daemon/heap.ts';
 import { runHost } from '../../daemon/host-process.ts';
 import { placeOf, readPlan } from '../../daemon/place.ts';
 import { machineName } from '../../daemon/start.ts';
@@ -59,6 +60,7 @@ export const command: CommandDefinition<HostFlags> = {
     const factRetention = factRetentionOf(flags, 'host') ?? plan?.factRetention;
     const limits = { ...plan?.clusterLimits, ...clusterLimitsOf(flags, 'host') };
     const given = { limits, historyRetention, replicas, liveness, services, loadBalancerPool, apiListen };
+    limitHeapGrowth();
     await runHost({ name, contextFile, directory, syncAlways, factRetention, ...given, ...ports });
     return 0;
   },

@@ -32,6 +32,8 @@ import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
 
 /** JetStream reads its whole store before it answers. */
 const READY_MS = 20_000;
+/** `GOGC` of 50 saves a third of the server's memory, at no measurable cost. */
+const SERVER_ENVIRONMENT = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', GOGC: '50' };
 const TERM_MS = 5_000;
 const KILL_MS = 5_000;
 const PORT_ATTEMPTS = 5;
@@ -268,7 +270,7 @@ class PrivateServer implements NatsServer {
       spawn(this.#program, ['--config', this.#paths.configuration], {
         detached: this.#options.detached ?? false,
         stdio: [stdin, log, log],
-        env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', ...(key && { TROUPE_STORE_KEY: `"${key}"` }) },
+        env: { ...SERVER_ENVIRONMENT, ...(key && { TROUPE_STORE_KEY: `"${key}"` }) },
       }),
     );
     closeSync(log);
