@@ -15,6 +15,8 @@ export interface ValueAnswer {
   readonly status?: number;
   /** An object of the API, shown as JSON. */
   readonly value: unknown;
+  /** Sent instead of `value`. */
+  readonly json?: Buffer;
   /** Default `application/json`. */
   readonly type?: string;
   readonly warnings?: readonly string[];
@@ -84,7 +86,7 @@ export async function write(answer: Answer, to: Written): Promise<void> {
 async function writeValue(answer: ValueAnswer, to: Written): Promise<void> {
   const { status = 200, value, type, warnings, headers = {} } = answer;
   const { response, acceptEncoding, limits } = to;
-  const whole = Buffer.from(JSON.stringify(value));
+  const whole = answer.json ?? Buffer.from(JSON.stringify(value));
   const isCompressed = whole.length >= limits.compressBytes && /\bgzip\b/.test(String(acceptEncoding));
   const body = isCompressed ? await compressed(whole, { level: 1 }) : whole;
   response.setHeader('Content-Type', type ?? 'application/json');

@@ -35,8 +35,8 @@ export const HEADER = {
   /** Streams: bytes of the channel that have been read in all. */
   credit: 'Troupe-Credit',
   /**
-   * Between a gateway and a host. On a watch request: the gateway accepts batches. On a response: the body is a batch of
-   * watch events, one a line, and this is the resource version of the last.
+   * Between a gateway and a host. On a request: the gateway accepts batches, which it forwards without decoding. On a
+   * batch of a watch, (one event a line): the last resource version. On a batch of a list (an array): its metadata.
    */
   batch: 'Troupe-Batch',
   /** What an apply did: `created`, `configured` or `unchanged`. */

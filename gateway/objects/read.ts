@@ -1,6 +1,7 @@
 // get and list. The hosts keep the pages of a list on one snapshot; their continue tokens pass through unchanged.
 
 import type { Client } from '../../messaging/client/index.ts';
+import { encode } from '../../messaging/envelope.ts';
 import type { Options } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -8,6 +9,8 @@ import type { ValueAnswer } from '../answers.ts';
 import type { Asked } from '../request.ts';
 import { formOf } from './form.ts';
 import type { Target } from './target.ts';
+
+const COMMA = Buffer.from(',');
 
 export async function getObject({ door }: Client, asked: Asked, { kind, id }: Target): Promise<ValueAnswer> {
   const resourceVersion = wholeOf(asked.query, 'resourceVersion');
@@ -19,8 +22,21 @@ export async function getObject({ door }: Client, asked: Asked, { kind, id }: Ta
 
 export async function listObjects(client: Client, asked: Asked, { kind, id }: Target): Promise<ValueAnswer> {
   const form = formOf(asked, kind);
-  const { list, warnings } = await client.door.list(id, listOptionsOf(asked.query), asked.signal);
-  return { value: form.list(list), warnings };
+  const options = listOptionsOf(asked.query);
+  if (!form.isPlain) {
+    const { list, warnings } = await client.door.list(id, options, asked.signal);
+    return { value: form.list(list), warnings };
+  }
+  const { metadata, pages, warnings } = await client.door.listBatches(id, options, asked.signal);
+  const arrays = pages.map((page) => (Array.isArray(page) ? encode(page.map(form.one)) : page));
+  return { value: undefined, json: withItems(encode(form.list({ metadata, items: [] })), arrays), warnings };
+}
+
+/** Inserts the elements of JSON arrays into a list that ends with `"items":[]}`. */
+function withItems(empty: Uint8Array, arrays: readonly Uint8Array[]): Buffer {
+  const elements = arrays.map((array) => array.subarray(1, -1)).filter(({ length }) => length > 0);
+  const separated = elements.flatMap((bytes) => [COMMA, bytes]).slice(1);
+  return Buffer.concat([empty.subarray(0, -2), ...separated, empty.subarray(-2)]);
 }
 
 /** Errors: `BAD_REQUEST`. */

@@ -53,7 +53,9 @@ export async function watchObjects(
         }
         if (start.isMarked) outlet.push(lineOf(form.event(bookmark(kind, resourceVersion, INITIAL_END))));
         const criteria = { ...selectorsOf(query), resourceVersion, signal: over.signal };
-        const events = form.isPlain ? client.door.batches(id, criteria) : client.door.changes(id, criteria);
+        const events = form.isPlain
+          ? client.door.changeBatches(id, criteria)
+          : client.door.changes(id, criteria);
         for await (const event of events) {
           if (event.type === 'BATCH') outlet.push(event.lines);
           else if (event.type !== 'BOOKMARK' || isMarked) outlet.push(lineOf(form.event(event)));

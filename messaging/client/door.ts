@@ -7,7 +7,7 @@ import { difference } from '../../schemas/patch/difference.ts';
 import { patched } from '../../schemas/patch/patched.ts';
 import type { ActorId } from '../identity.ts';
 import type { Options } from '../verb-options.ts';
-import { type Listed, readList } from './listing.ts';
+import { type ListBatches, type Listed, readBatches, readList } from './listing.ts';
 import { type ApiAnswer, ask, pauseAfter, type Requester } from './request.ts';
 import type { WatchEvent } from './types.ts';
 import { batchStream, type WatchBatch, type WatchCriteria, watchStream } from './watch-stream.ts';
@@ -77,6 +77,11 @@ export class Door {
     return readList(this.#requester, id, options, signal);
   }
 
+  /** @internal Like {@link list}, for a gateway that forwards the objects without decoding them. */
+  listBatches(id: ActorId, options: Options, signal?: AbortSignal): Promise<ListBatches> {
+    return readBatches(this.#requester, id, options, signal);
+  }
+
   /**
    * Yields every change after the revision, and BOOKMARKs, until `signal` is aborted. Resumes after lost hosts.
    * Errors: `GONE` if the changes are no longer retained, `UNAVAILABLE` if no host responds within the request
@@ -87,7 +92,7 @@ export class Door {
   }
 
   /** @internal Like {@link changes}, for a gateway that forwards events without decoding them. */
-  batches(id: ActorId, criteria: ChangesCriteria): AsyncGenerator<WatchEvent | WatchBatch> {
+  changeBatches(id: ActorId, criteria: ChangesCriteria): AsyncGenerator<WatchEvent | WatchBatch> {
     return this.#resumed(batchStream, id, criteria);
   }
 

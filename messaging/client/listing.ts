@@ -1,15 +1,26 @@
 // A whole list, joined from its pages. If its snapshot expires between two pages, the list starts again.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import { HEADER } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
 import type { Options } from '../verb-options.ts';
 import { CLIENT_LIMITS } from './limits.ts';
-import { ask, type Requester } from './request.ts';
+import { type ApiAnswer, type ApiRequest, ask, type Requester } from './request.ts';
 import type { ObjectList } from './types.ts';
 
 export interface Listed {
   readonly list: ObjectList;
   readonly warnings: readonly string[];
 }
+
+interface Pages<Page> {
+  readonly metadata: ObjectList['metadata'];
+  readonly pages: readonly Page[];
+  readonly warnings: readonly string[];
+}
+
+/** Each page is a JSON array as the Kubernetes API sends it, or decoded if the host did not send a batch. */
+export type ListBatches = Pages<Uint8Array | KubeObject[]>;
 
 /** With a `limit`, one page. Errors: `GONE` when a snapshot that the caller named has expired, or every attempt did. */
 export async function readList(
@@ -18,28 +29,60 @@ export async function readList(
   options: Options,
   signal?: AbortSignal,
 ): Promise<Listed> {
+  const { metadata, pages, warnings } = await readPages(requester, { verb: 'list', id }, options, signal);
+  const lists = pages.map(({ value }) => value as ObjectList);
+  const list =
+    lists.length === 1 ? lists[0]! : { ...lists[0]!, metadata, items: lists.flatMap(({ items }) => items) };
+  return { list, warnings };
+}
+
+/** Like {@link readList}, for a gateway that forwards the objects without decoding them. */
+export async function readBatches(
+  requester: Requester,
+  id: ActorId,
+  options: Options,
+  signal?: AbortSignal,
+): Promise<ListBatches> {
+  const { metadata, pages, warnings } = await readPages(
+    requester,
+    { verb: 'list', id, acceptsBatch: true },
+    options,
+    signal,
+  );
+  return { metadata, warnings, pages: pages.map(({ batch, value }) => batch ?? (value as ObjectList).items) };
+}
+
+async function readPages(
+  requester: Requester,
+  request: ApiRequest,
+  options: Options,
+  signal: AbortSignal | undefined,
+): Promise<Pages<ApiAnswer>> {
   const { labelSelector, fieldSelector } = options;
   const warnings = new Set<string>();
-  const page = async (given: Options): Promise<ObjectList> => {
+  const page = async (given: Options): Promise<ApiAnswer> => {
     if (signal?.aborted) throw new TroupeError('STREAM_BROKEN', 'the list was cancelled');
-    const answer = await ask(requester, { verb: 'list', id, options: given });
+    const answer = await ask(requester, { ...request, options: given });
     for (const warning of answer.warnings) warnings.add(warning);
-    return answer.value as ObjectList;
+    return answer;
   };
   for (let attempt = 1; ; attempt += 1) {
-    const first = await page(options);
-    let token = first.metadata?.continue;
-    if (!token || Number(options.limit) > 0) return { list: first, warnings: [...warnings] };
+    const pages = [await page(options)];
+    const metadata = metadataOf(pages[0]!);
+    let token = metadata?.continue;
+    if (!token || Number(options.limit) > 0) return { metadata, pages, warnings: [...warnings] };
     try {
       while (token) {
-        const next = await page({ labelSelector, fieldSelector, continue: token });
-        first.items.push(...next.items);
-        token = next.metadata.continue;
+        pages.push(await page({ labelSelector, fieldSelector, continue: token }));
+        token = metadataOf(pages.at(-1)!).continue;
       }
-      const { resourceVersion } = first.metadata;
-      return { list: { ...first, metadata: { resourceVersion } }, warnings: [...warnings] };
+      return { metadata: { resourceVersion: metadata.resourceVersion }, pages, warnings: [...warnings] };
     } catch (error) {
       if (!hasCode(error, 'GONE') || attempt >= CLIENT_LIMITS.listAttempts) throw error;
     }
   }
+}
+
+function metadataOf({ batch, headers, value }: ApiAnswer): ObjectList['metadata'] {
+  return batch ? JSON.parse(headers[HEADER.batch]!) : (value as ObjectList).metadata;
 }

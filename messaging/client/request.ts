@@ -34,10 +34,14 @@ export interface ApiRequest {
   readonly id: ActorId;
   readonly body?: unknown;
   readonly options?: object;
+  /** @internal */
+  readonly acceptsBatch?: boolean;
 }
 
 export interface ApiAnswer {
   readonly value: unknown;
+  /** @internal The body instead of `value`, if it is a batch. */
+  readonly batch?: Uint8Array;
   readonly headers: Headers;
   readonly warnings: readonly string[];
   /** True when an earlier attempt may already have been carried out. */
@@ -47,12 +51,17 @@ export interface ApiAnswer {
 const EMPTY = new Uint8Array(0);
 
 /** The headers of a request: its id, and the options that are set. */
-export function requestHeaders(requester: Requester, options: object | undefined): Headers {
+export function requestHeaders(
+  requester: Requester,
+  options: object | undefined,
+  acceptsBatch = false,
+): Headers {
   const { random, onBehalfOf } = requester;
   const headers: Record<string, string> = { [HEADER.id]: random.uuid(), [HEADER.from]: 'client' };
   if (onBehalfOf) headers[HEADER.user] = userHeader(onBehalfOf);
   const traceparent = requester.traceparent?.();
   if (traceparent) headers[HEADER.traceparent] = traceparent;
+  if (acceptsBatch) headers[HEADER.batch] = '1';
   if (options) checkPoint(options);
   const text = options && JSON.stringify(options);
   if (text && text !== '{}') headers[HEADER.options] = text;
@@ -63,7 +72,7 @@ export function requestHeaders(requester: Requester, options: object | undefined
 export async function ask(requester: Requester, request: ApiRequest): Promise<ApiAnswer> {
   const { bus, clock, random, subjects, requestTimeoutMs, signal } = requester;
   const subject = subjects.api(request.verb, request.id);
-  const headers = requestHeaders(requester, request.options);
+  const headers = requestHeaders(requester, request.options, request.acceptsBatch);
   const data = request.body === undefined ? EMPTY : encode(request.body);
   const startedAt = clock.monotonic();
   let endsAt = startedAt + requestTimeoutMs;
@@ -86,8 +95,7 @@ export async function ask(requester: Requester, request: ApiRequest): Promise<Ap
           unsure = true;
         },
       });
-      const value = answerOf(message);
-      return { value, headers: message.headers, warnings: warned(requester, message), repeated: unsure };
+      return answerIn(requester, message, unsure);
     } catch (error) {
       const mayPass = hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS');
       // One with causes is no full queue but a refusal, such as a disruption budget's.
@@ -102,6 +110,14 @@ export async function ask(requester: Requester, request: ApiRequest): Promise<Ap
       await clock.sleep(pauseMs, signal);
     }
   }
+}
+
+function answerIn(requester: Requester, message: Message, repeated: boolean): ApiAnswer {
+  const { data, headers } = message;
+  const isBatch = headers[HEADER.batch] !== undefined;
+  const value = isBatch ? undefined : answerOf(message);
+  const answer = { value, headers, warnings: warned(requester, message), repeated };
+  return isBatch ? { ...answer, batch: data } : answer;
 }
 
 /** Says how long an answer is waited for, so that whoever cannot do it says so in time. */

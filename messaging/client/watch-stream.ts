@@ -3,7 +3,7 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import { decode, HEADER } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
-import type { Headers, Message, Timer } from '../ports.ts';
+import type { Message, Timer } from '../ports.ts';
 import { InOrder } from './in-order.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { type Requester, requestHeaders } from './request.ts';
@@ -33,7 +33,7 @@ export function watchStream(
   id: ActorId,
   criteria: WatchCriteria,
 ): AsyncGenerator<WatchEvent> {
-  return decodedStream(requester, id, criteria, {}, eventOf);
+  return decodedStream(requester, id, criteria, false, eventOf);
 }
 
 /** Like {@link watchStream}, but in batches. Bookmarks, and all events of an older host, come one by one. */
@@ -42,23 +42,17 @@ export function batchStream(
   id: ActorId,
   criteria: WatchCriteria,
 ): AsyncGenerator<WatchEvent | WatchBatch> {
-  return decodedStream(
-    requester,
-    id,
-    criteria,
-    { [HEADER.batch]: '1' },
-    (message): WatchEvent | WatchBatch => {
-      const resourceVersion = message.headers[HEADER.batch];
-      return resourceVersion ? { type: 'BATCH', lines: message.data, resourceVersion } : eventOf(message);
-    },
-  );
+  return decodedStream(requester, id, criteria, true, (message): WatchEvent | WatchBatch => {
+    const resourceVersion = message.headers[HEADER.batch];
+    return resourceVersion ? { type: 'BATCH', lines: message.data, resourceVersion } : eventOf(message);
+  });
 }
 
 async function* decodedStream<T>(
   requester: Requester,
   id: ActorId,
   criteria: WatchCriteria,
-  headers: Headers,
+  acceptsBatch: boolean,
   read: (message: Message) => T,
 ): AsyncGenerator<T> {
   const { bus, clock, subjects, signal } = requester;
@@ -76,7 +70,7 @@ async function* decodedStream<T>(
   let answerer: string | undefined;
   try {
     const answers = bus.stream(subjects.api('watch', id), EMPTY, {
-      headers: { ...requestHeaders(requester, options), ...headers },
+      headers: requestHeaders(requester, options, acceptsBatch),
       idleMs: CLIENT_LIMITS.watchIdleMs,
       signal: any.signal,
     });

@@ -34,6 +34,7 @@ import type { Inspector } from '../inspect/inspector.ts';
 import type { VerbHost } from '../registry/definition.ts';
 import { discover, servedKind, unknownKind } from '../registry/discovery.ts';
 import { ApiTelemetry } from '../telemetry/api-telemetry.ts';
+import { asBatch } from './list-batch.ts';
 import { criteriaOf } from './listing.ts';
 import type { NodeRules } from './node-rules.ts';
 import { Reads, type Reply } from './reads.ts';
@@ -143,7 +144,7 @@ export class Door {
       address = parseApi(message.subject);
       span = this.telemetry.span(address, message);
       const reply = await this.answer(address, withJsonBody(message), span?.traceparent);
-      if (reply) message.respond(encode(reply.value), reply.headers);
+      if (reply) message.respond(reply.data ?? encode(reply.value), reply.headers);
     } catch (error) {
       fault = asTroupeError(error);
       if (fault.code === 'INTERNAL') {
@@ -210,7 +211,7 @@ export class Door {
       case 'inspect':
         return { value: await this.options.inspector.inspect(address, user) };
       case 'list':
-        return this.list(kind, address, options);
+        return this.list(kind, address, options, message.headers[HEADER.batch] !== undefined);
       case 'watch': {
         const given = { message, signal: this.closing.signal };
         await this.reads.watch(
@@ -244,14 +245,19 @@ export class Door {
     }
   }
 
-  private async list(kind: Kind, { namespace, name }: ApiAddress, options: Options): Promise<Reply> {
+  private async list(
+    kind: Kind,
+    { namespace, name }: ApiAddress,
+    options: Options,
+    acceptsBatch: boolean,
+  ): Promise<Reply> {
     const criteria = criteriaOf(kind, namespace, options, name);
     const reply = isPastRead('list', options)
       ? { value: await this.past.list(kind, criteria, options) }
       : await this.reads.list(kind, criteria, options);
     const page = reply.value as { items: KubeObject[] };
     if (kind.convertAll) page.items = await kind.convertAll(page.items);
-    return reply;
+    return acceptsBatch ? asBatch(reply, kind, this.options.host.world.bus.maxPayloadBytes) : reply;
   }
 
   /** A `resourceVersion` that is not one of the object's own is read like `asOf`. */

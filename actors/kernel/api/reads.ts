@@ -23,6 +23,8 @@ import { streamWatch } from './watching.ts';
 
 export interface Reply {
   readonly value: unknown;
+  /** Sent instead of `value`. */
+  readonly data?: Uint8Array;
   readonly headers?: Headers;
 }
 

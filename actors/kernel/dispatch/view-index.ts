@@ -5,14 +5,7 @@ import type { ViewEntry } from '../store/view-entry.ts';
 
 /** Caches `read` for each revision of an object, so that the record is decoded once. */
 export function summarize<T>(read: (entry: ViewEntry) => T): (entry: ViewEntry) => T {
-  const cache = new WeakMap<ViewEntry, T>();
-  return (entry) => {
-    const known = cache.get(entry);
-    if (known !== undefined || cache.has(entry)) return known as T;
-    const summary = read(entry);
-    cache.set(entry, summary);
-    return summary;
-  };
+  return (entry) => entry.summary(read);
 }
 
 type Terms = Map<string, Map<string, ViewEntry>>;

@@ -2,6 +2,9 @@
 import type { Entry } from '../../../messaging/ports.ts';
 import { type ActorRecord, decodeRecord } from './record.ts';
 
+/** Each update of a custom kind brings new readers, and those of the old definition are never asked again. */
+const MAX_SUMMARIES = 64;
+
 /** One key as the view knows it. Values are decoded when somebody looks. */
 export class ViewEntry {
   readonly key: string;
@@ -11,6 +14,8 @@ export class ViewEntry {
   isCached = false;
   private readonly value: Uint8Array;
   private decoded: ActorRecord | undefined;
+  /** Readers and their results, alternating. Cheaper in time and memory than a WeakMap for each reader. */
+  private summaries: unknown[] | undefined;
 
   constructor(entry: Entry, decoded?: ActorRecord) {
     this.decoded = decoded;
@@ -28,6 +33,16 @@ export class ViewEntry {
   get record(): ActorRecord {
     this.decoded ??= decodeRecord(this.value, this.key);
     return this.decoded;
+  }
+
+  /** The result of `read`, computed once for this entry. */
+  summary<T>(read: (entry: ViewEntry) => T): T {
+    const known = this.summaries?.indexOf(read) ?? -1;
+    if (known >= 0) return this.summaries![known + 1] as T;
+    const summary = read(this);
+    if (!this.summaries || this.summaries.length >= 2 * MAX_SUMMARIES) this.summaries = [];
+    this.summaries.push(read, summary);
+    return summary;
   }
 
   /** Frees the decoded form, unless the view caches it. A change listener must not call it: others read it next. */

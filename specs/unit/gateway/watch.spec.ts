@@ -96,7 +96,7 @@ test('a revision that is no longer kept is told as Expired, so that clients list
   const changes = () => {
     throw new TroupeError('GONE', 'too old resource version: 1 (5)');
   };
-  const door = { changes };
+  const door = { changeBatches: changes };
   const { clock } = gateway.cluster;
   const world = { client: { door } as never, clock, random: systemRandom(), limits: GATEWAY_LIMITS };
   const { signal } = new AbortController();

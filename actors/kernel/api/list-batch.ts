@@ -1,0 +1,16 @@
+// A page of a list in the form that a gateway forwards without decoding it.
+import { encode, HEADER } from '../../../messaging/envelope.ts';
+import type { Kind } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { withImpliedManager } from './ownership/update.ts';
+import type { Reply } from './reads.ts';
+
+const HEADERS_BYTES = 4_096;
+
+/** The page stays as it is if its implied `managedFields` would not fit in a message. */
+export function asBatch(page: Reply, kind: Kind, maxPayloadBytes: number): Reply {
+  const { metadata, items } = page.value as { metadata: object; items: KubeObject[] };
+  const data = encode(items.map((object) => withImpliedManager(object, kind)));
+  if (data.length > maxPayloadBytes - HEADERS_BYTES) return page;
+  return { value: undefined, data, headers: { ...page.headers, [HEADER.batch]: JSON.stringify(metadata) } };
+}

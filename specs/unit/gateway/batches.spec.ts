@@ -1,0 +1,108 @@
+// A gateway forwards a host's lists and watch events without decoding them. Clients see the same as through an older
+// host, which sends no batches.
+import type { IncomingMessage } from 'node:http';
+import { createInterface } from 'node:readline';
+import { clientOf } from '../../../messaging/client/index.ts';
+import { HEADER } from '../../../messaging/envelope.ts';
+import { systemClock } from '../../../messaging/system/index.ts';
+import { countedCluster } from '../../support/counted-cluster.ts';
+import { gatewayOf } from '../../support/gateway.ts';
+
+const MAPS = '/api/v1/namespaces/default/configmaps';
+const map = (name: string, data: object = { text: 'é"],\n' }) =>
+  ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, labels: { set: name[0] } }, data }) as never;
+
+async function start() {
+  const cluster = await countedCluster(systemClock({ background: true }), { maxPayloadBytes: 128 * 1024 });
+  const world = cluster.world('older');
+  const { request, stream } = world.bus;
+  const plain = ({ headers: { [HEADER.batch]: _batch, ...headers }, ...options }: any) => ({
+    ...options,
+    headers,
+  });
+  world.bus.request = (subject, data, options) => request.call(world.bus, subject, data, plain(options));
+  world.bus.stream = (subject, data, options) => stream.call(world.bus, subject, data, plain(options));
+  return {
+    ...cluster,
+    gateway: await gatewayOf(cluster.client),
+    older: await gatewayOf(clientOf({ ...world, cluster: 'dev' })),
+  };
+}
+
+let rig: Awaited<ReturnType<typeof start>>;
+beforeAll(async () => {
+  rig = await start();
+});
+afterAll(async () => {
+  await Promise.all([rig.gateway.stop(), rig.older.stop()]);
+  await rig.host.stop();
+});
+
+async function eventsOf(response: IncomingMessage, count: number) {
+  const events: any[] = [];
+  for await (const line of createInterface(response)) if (events.push(JSON.parse(line)) === count) break;
+  response.destroy();
+  return events;
+}
+
+async function watch(gateway: typeof rig.gateway, set: string) {
+  const { resourceVersion } = (await rig.client.list('configmaps', { limit: 1 })).metadata;
+  return gateway.open(
+    'GET',
+    `${MAPS}?watch=true&labelSelector=set%3D${set}&resourceVersion=${resourceVersion}`,
+  );
+}
+
+test('a burst reaches each watcher in a few messages, with implied managers', async () => {
+  const watchers = await Promise.all(
+    [rig.older, ...Array(10).fill(rig.gateway)].map((one) => watch(one, 'a')),
+  );
+  rig.take();
+  await Promise.all(Array.from({ length: 100 }, (_, index) => rig.client.create(map(`a${index}`))));
+  await rig.client.patch('configmaps', 'a0', { data: { more: '1' } });
+  await rig.client.patch('configmaps', 'a1', { metadata: { labels: { set: 'other' } } });
+  await rig.client.delete('configmaps', 'a2');
+  const [expected, ...others] = await Promise.all(watchers.map((response) => eventsOf(response, 103)));
+  expect(expected!.map(({ type }) => type)).toEqual([
+    ...Array(100).fill('ADDED'),
+    'MODIFIED',
+    'DELETED',
+    'DELETED',
+  ]);
+  expect(expected![0].object.metadata.managedFields).toMatchObject([{ manager: 'troupe' }]);
+  for (const events of others) expect(events).toEqual(expected);
+  // 103 requests, replies and events of the older watch, and at most 10 messages for each other watcher.
+  expect(rig.take().messages).toBeLessThan(3 * 103 + 10 * 10);
+});
+
+test('a list of several pages, one page, or none', async () => {
+  for (let index = 0; index < 12; index += 1)
+    await rig.client.create(map(`b${index}`, { text: 'é'.repeat(15_000) }));
+  for (const [query, count] of [
+    ['set%3Db', 12],
+    ['set%3Db&limit=2', 2],
+    ['set%3Dnone', 0],
+  ] as const) {
+    const [batched, plain] = await Promise.all(
+      [rig.gateway, rig.older].map((one) => one.ask('GET', `${MAPS}?labelSelector=${query}`)),
+    );
+    expect(batched!.value.items).toHaveLength(count);
+    expect(batched!.text).toBe(plain!.text);
+  }
+});
+
+test('an object whose implied managers exceed a NATS message is still watched and listed, in order', async () => {
+  const response = await watch(rig.gateway, 'c');
+  const keys = Object.fromEntries(
+    Array.from({ length: 2_000 }, (_, index) => [`${'k'.repeat(30)}${index}`, '']),
+  );
+  await Promise.all([map('c1'), map('c2', keys), map('c3')].map((object) => rig.client.create(object)));
+  const objects = (await eventsOf(response, 3)).map(({ object }) => object);
+  const versions = objects.map(({ metadata }) => Number(metadata.resourceVersion));
+  expect(versions).toEqual(versions.toSorted((left, right) => left - right));
+  const { items } = (await rig.gateway.ask('GET', `${MAPS}?labelSelector=set%3Dc`)).value;
+  expect(items).toEqual(
+    objects.toSorted((left, right) => left.metadata.name.localeCompare(right.metadata.name)),
+  );
+  expect(JSON.stringify(items[1]).length).toBeGreaterThan(128 * 1024);
+});
