@@ -21,7 +21,7 @@ export interface Permissions {
 }
 
 /** Kinds whose facts a node follows, for its pods' sake. Facts hold no values. */
-const FOLLOWED = ['pods', 'configmaps', 'secrets', 'nodes'];
+const FOLLOWED = ['pods', 'configmaps', 'secrets', 'persistentvolumeclaims', 'nodes'];
 
 /**
  * Of a user of the servers' own account: asks them what they are, tells them who is revoked, has them elect a leader.

@@ -1,4 +1,5 @@
 // The table of what each kind of NATS user may: read as a whole, since one wide entry would open everything.
+import type { ReferencedPlural } from '../../../actors/node/agent/references/port.ts';
 import { HOST_SYSTEM_PERMISSIONS, inboxOf, permissionsOf } from '../../../messaging/permissions.ts';
 
 test('a node may speak below its own name, hear its own orders and answers, and follow facts and drains', () => {
@@ -9,6 +10,7 @@ test('a node may speak below its own name, hear its own orders and answers, and 
       'troupe.dev.fact.pods.>',
       'troupe.dev.fact.configmaps.>',
       'troupe.dev.fact.secrets.>',
+      'troupe.dev.fact.persistentvolumeclaims.>',
       'troupe.dev.fact.nodes.>',
       'troupe.dev.svc.> q',
       '$SRV.>',
@@ -17,6 +19,18 @@ test('a node may speak below its own name, hear its own orders and answers, and 
       '_INBOX_node_n1_lab.>',
     ],
   });
+});
+
+test('a node may subscribe to the facts of every kind that its agent follows', () => {
+  // An agent reads volumes, but does not follow them.
+  const followed: Record<Exclude<ReferencedPlural, 'persistentvolumes'>, true> = {
+    configmaps: true,
+    secrets: true,
+    pods: true,
+    persistentvolumeclaims: true,
+  };
+  const { subscribe } = permissionsOf({ role: 'node', name: 'n1' }, 'dev')!;
+  for (const plural of Object.keys(followed)) expect(subscribe).toContain(`troupe.dev.fact.${plural}.>`);
 });
 
 test('a token may ask to join and hear the answer', () => {
