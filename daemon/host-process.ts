@@ -11,7 +11,7 @@ import { connectFrom } from './connect.ts';
 import { openDesks } from './desks.ts';
 import { keepCredential } from './join/renewal.ts';
 import { type Plan, placeOf } from './place.ts';
-import { FLUSH_MS, startTracing } from './tracing/start.ts';
+import { startTracing } from './tracing/start.ts';
 
 /** Handing everything over may not take longer; the next host takes it anyway. */
 const STOP_MS = 7_000;
@@ -91,7 +91,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
   } finally {
     ending.abort();
     await within(clock, STOP_MS, nats.close());
-    if (tracing) await within(clock, FLUSH_MS, tracing.stop());
+    await tracing?.stop();
   }
 }
 

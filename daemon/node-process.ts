@@ -35,7 +35,7 @@ import { untilAborted, within } from './host-process.ts';
 import { keepCredential } from './join/renewal.ts';
 import type { NodeLimits } from './place.ts';
 import { makePlace, namesOf, type Place, type Plan, readPlan } from './place.ts';
-import { FLUSH_MS, startTracing } from './tracing/start.ts';
+import { startTracing } from './tracing/start.ts';
 
 const STOP_MS = 5_000;
 /** Every container has its own grace. */
@@ -120,7 +120,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
       STOP_MS,
       connecting.then(({ nats }) => nats.close()),
     );
-    if (tracing) await within(clock, FLUSH_MS, tracing.stop());
+    await tracing?.stop();
   }
 }
 

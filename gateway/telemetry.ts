@@ -64,13 +64,12 @@ export class GatewayTelemetry {
     return {
       '/metrics': async () =>
         metrics(await render([...this.requests.families('gateway', 'the HTTPS API'), inFlight()])),
-      // The format of Prometheus' HTTP service discovery.
-      '/metrics/hosts': async ({ headers }) => ({
-        value: (await discoverHosts(requester)).map((name) => ({
-          targets: [headers.host],
-          labels: { instance: name, __metrics_path__: `/metrics/hosts/${name}`, __scheme__: 'https' },
-        })),
-      }),
+      '/metrics/hosts': async (asked) =>
+        targets(asked, await discoverHosts(requester), (name) => `/metrics/hosts/${name}`),
+      '/metrics/nodes': async (asked) => {
+        const names = (await asked.client.list('nodes')).items.map(({ metadata }) => metadata.name);
+        return targets(asked, names, (name) => `/api/v1/nodes/${name}/proxy/metrics`);
+      },
       '/metrics/hosts/:name': async (_asked, { name }) => metrics(await scrape(requester, 'host', name!)),
       '/api/v1/nodes/:name/proxy/*': async ({ client }, { name, '*': path }) => {
         if (path !== 'metrics')
@@ -101,6 +100,16 @@ export class GatewayTelemetry {
     });
     return { span, client: Object.assign(client, { kinds }) };
   }
+}
+
+/** Targets behind this gateway, in the format of Prometheus' HTTP service discovery. */
+function targets({ headers }: Asked, names: readonly string[], pathOf: (name: string) => string): Answer {
+  const labelsOf = (name: string) => ({
+    instance: name,
+    __metrics_path__: pathOf(name),
+    __scheme__: 'https',
+  });
+  return { value: names.map((name) => ({ targets: [headers.host], labels: labelsOf(name) })) };
 }
 
 /** Anyone can send any path, so a resource is named only if it is built in or the request succeeded. */

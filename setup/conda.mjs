@@ -9,6 +9,8 @@ const KUBERNETES = 'kubernetes-server=1.34';
 const PACKAGES = {
   helm: 'kubernetes-helm=4',
   traefik: 'traefik=3',
+  // Debian's build has no Kubernetes service discovery.
+  prometheus: 'prometheus=2',
   etcd: 'etcd=3',
   'kube-apiserver': KUBERNETES,
   'kube-scheduler': KUBERNETES,

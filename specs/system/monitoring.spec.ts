@@ -1,21 +1,27 @@
-// The monitoring guide on a detached cluster with containerd, a joined host and a joined node. Debian's Prometheus
+// The monitoring guide on a detached cluster with containerd, a joined host and a joined node. Prometheus
 // scrapes it, and an OTLP endpoint on loopback receives its traces.
 import { execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { hostKinds } from 'troupe';
 import { parse } from 'yaml';
 import { machineFacts } from '../../actors/node/agent/real-machine.ts';
+import { freePort } from '../../daemon/nats-server/process.ts';
 import { placeOf } from '../../daemon/place.ts';
+import { Order } from '../../examples/kinds/order.ts';
 import { encode } from '../../messaging/envelope.ts';
 import { startCollector } from '../support/collector.ts';
+import { condaProgram } from '../support/conda-programs.ts';
 import { kubectl } from '../support/kubectl.ts';
 import { kubectlFor } from '../support/kubectl-run.ts';
 import { leftovers, type RealCluster, startRealCluster, troupe, until } from '../support/real-cluster.ts';
-import { ancestry, stages, webDeployment } from '../support/telemetry.ts';
+import { ancestry, metric, stages, webDeployment } from '../support/telemetry.ts';
 
 const run = promisify(execFile);
+/** Debian's build has no kubernetes_sd. */
+const UPSTREAM_PROMETHEUS = condaProgram('prometheus');
 const JOINED = { host: 'h2', node: 'n2' };
 const PASSWORD = 'hunter2-hunter2';
 
@@ -193,64 +199,91 @@ test.each([
   expect(execFileSync('promtool', ['check', 'metrics'], { input, encoding: 'utf8' })).toBe('');
 });
 
-test("Prometheus scrapes every part and discovers pods, with the guide's commands and configuration", async () => {
-  const { kubeconfig } = placeOf(cluster.directory);
-  const { host } = new URL(parse(await readFile(kubeconfig, 'utf8')).clusters[0].cluster.server);
-  const guide = (await readFile('docs/operations/monitoring.md', 'utf8')).split(
-    '### Scrape with Prometheus',
-  )[1]!;
-  const [commands, config] = [...guide.matchAll(/```\w+\n([^`]+)```/g)].map(([, text]) =>
-    text!.replaceAll('/etc/prometheus', work).replaceAll('127.0.0.1:6443', host),
-  );
-  const env = { PATH: process.env.PATH, HOME: work, KUBECONFIG: kubeconfig };
-  await run('sh', ['-ec', commands!.replace(/^kubectl/gm, kubectl)], { env });
-  await writeFile(join(work, 'prometheus.yml'), `global: { scrape_interval: 1s }\n${config}`);
-  const flags = [
-    '--config.file=prometheus.yml',
-    '--storage.tsdb.path=data',
-    '--web.listen-address=127.0.0.1:0',
-  ];
-  const prometheus = spawn('prometheus', flags, { cwd: work, stdio: ['ignore', 'ignore', 'pipe'] });
-  const closed = once(prometheus, 'close');
-  let log = '';
-  prometheus.stderr.on('data', (text) => {
-    log += text;
-  });
-  try {
-    const address = await until('Prometheus is ready', () =>
-      log.includes('Server is ready') ? /"Listening on" address=(\S+)/.exec(log)![1] : undefined,
+describe("with the guide's commands and configuration", () => {
+  let ownJobs: string;
+  let podJob: string;
+
+  beforeAll(async () => {
+    const { kubeconfig } = placeOf(cluster.directory);
+    const { host } = new URL(parse(await readFile(kubeconfig, 'utf8')).clusters[0].cluster.server);
+    const guide = (await readFile('docs/operations/monitoring.md', 'utf8')).split(
+      '### Scrape with Prometheus',
+    )[1]!;
+    const blocks = [...guide.matchAll(/```\w+\n([^`]+)```/g)].map(([, text]) =>
+      text!.replaceAll('/etc/prometheus', work).replaceAll('127.0.0.1:6443', host),
     );
-    const query = async (
-      text: string,
-    ): Promise<{ metric: Record<string, string>; value: [number, string] }[]> =>
-      (
-        (await (
-          await fetch(`http://${address}/api/v1/query?query=${encodeURIComponent(text)}`)
-        ).json()) as any
-      ).data.result;
-    const becomes = (text: string) => until(text, async () => (await query(text))[0], 45_000);
-    await becomes('count(up == 1) == 6');
-    expect(
-      (await query('up{job=~"troupe-(hosts|nodes)"}')).map(({ metric }) => metric.instance).sort(),
-    ).toEqual(['h2', 'n1', 'n1-host', 'n2']);
-    expect(await query('shop_orders')).toMatchObject([
-      { metric: { pod: expect.stringMatching(/^shop-/) }, value: [expect.anything(), '42'] },
-    ]);
+    [ownJobs, podJob] = [blocks[1]!, blocks[2]!];
+    const env = { PATH: process.env.PATH, HOME: work, KUBECONFIG: kubeconfig };
+    await run('sh', ['-ec', blocks[0]!.replace(/^kubectl/gm, kubectl)], { env });
+  });
+
+  test("Debian's Prometheus scrapes the gateway, the hosts and the agents", async () => {
+    await using prometheus = await startPrometheus('prometheus', ownJobs);
+    const { query, becomes } = prometheus;
+    await becomes('count(up == 1) == 5');
+    const members = await query('up{job=~"troupe-(hosts|nodes)"}');
+    expect(members.map((member) => member.metric.instance).sort()).toEqual(['h2', 'n1', 'n1-host', 'n2']);
     await becomes('sum(troupe_actors{resource="pods",state="running"}) == 3');
     await becomes('count(troupe_shards_held > 0) == 2 and sum(troupe_shards_held) == max(troupe_shards)');
     await becomes('troupe_pod_start_duration_seconds_count{instance="n2"} == 2');
     await becomes('troupe_pod_start_duration_seconds_sum{instance="n1"} > 0');
     await becomes('troupe_gateway_requests_total{verb="create",resource="deployments",code="201"} == 1');
     await becomes('min(troupe_store_size_bytes) > 10000');
-    // Discovery watches: a new pod is scraped without a reload.
+    expect(prometheus.log()).not.toMatch(/level=(warn|error)/);
+  }, 120_000);
+
+  test('kubernetes_sd discovers a pod, and one that is created later', async () => {
+    await using prometheus = await startPrometheus(UPSTREAM_PROMETHEUS, ownJobs + podJob);
+    expect(await prometheus.becomes('shop_orders == 42')).toMatchObject({
+      metric: { pod: expect.stringMatching(/^shop-/) },
+    });
     await cluster.client.scale('deployments', 'shop', 2);
-    await becomes('sum(shop_orders) == 84');
-    expect(log).not.toMatch(/level=(warn|error)/);
-  } finally {
-    prometheus.kill();
-    await closed;
-  }
-}, 180_000);
+    await prometheus.becomes('sum(shop_orders) == 84 and count(up == 1) == 7');
+    expect(prometheus.log()).not.toMatch(/level=(warn|error)/);
+  }, 120_000);
+});
+
+async function startPrometheus(program: string, config: string) {
+  const cwd = await mkdtemp(join(work, 'prometheus-'));
+  await writeFile(join(cwd, 'prometheus.yml'), `global: { scrape_interval: 2s }\n${config}`);
+  const address = `127.0.0.1:${await freePort('127.0.0.1')}`;
+  const flags = [
+    '--config.file=prometheus.yml',
+    '--storage.tsdb.path=data',
+    `--web.listen-address=${address}`,
+  ];
+  const child = spawn(program, flags, { cwd, stdio: ['ignore', 'ignore', 'pipe'] });
+  const closed = once(child, 'close');
+  let log = '';
+  child.stderr.on('data', (text) => {
+    log += text;
+  });
+  const query = async (text: string): Promise<{ metric: Record<string, string> }[]> => {
+    if (child.exitCode !== null) throw new Error(log);
+    if (!log.includes('Server is ready')) return [];
+    const response = await fetch(`http://${address}/api/v1/query?query=${encodeURIComponent(text)}`);
+    return ((await response.json()) as any).data.result;
+  };
+  return {
+    query,
+    becomes: (text: string) => until(text, async () => (await query(text))[0], 45_000),
+    log: () => log,
+    async [Symbol.asyncDispose]() {
+      child.kill();
+      await closed;
+    },
+  };
+}
+
+test('a service that hosts its own kind is discovered and scraped like a host', async () => {
+  const contextFile = placeOf(cluster.directory).context;
+  await using service = await hostKinds({ definitions: [Order], name: 'orders-1', contextFile });
+  await service.actor(Order, 'a').apply({ cents: 1, payWithinSeconds: 900 });
+  const targets = JSON.parse(await output('get --raw /metrics/hosts'));
+  expect(targets.map(({ labels }: any) => labels.instance)).toEqual(['h2', 'n1-host', 'orders-1']);
+  const text = await output('get --raw /metrics/hosts/orders-1');
+  expect([metric(text, 'troupe_actors'), metric(text, 'troupe_actors', { state: 'unpaid' })]).toEqual([1, 1]);
+});
 
 test('the library loads neither prom-client nor OpenTelemetry until they are used', async () => {
   const program = `

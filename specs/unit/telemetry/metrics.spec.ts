@@ -58,7 +58,7 @@ test('clusters in one process count separately', async () => {
   expect([await applies(first), await applies(second)]).toEqual([1, undefined]);
 });
 
-test('an agent measures each pod start once, and none for adopted pods', async () => {
+test('an agent measures each pod start once, and not again after it restarts', async () => {
   await using cluster = await startCluster({ time: 'virtual', images: { slow: { pullMs: 3_000 } } });
   await cluster.apply(webDeployment('web', 2, { image: 'slow' }));
   await cluster.advance('1s');
@@ -138,13 +138,15 @@ describe('through a gateway', () => {
   test('every path needs a role, and system:monitoring is enough', async () => {
     const statuses = (question: object) =>
       Promise.all(
-        [...PATHS, '/metrics/hosts'].map(async (path) => (await gateway.ask('GET', path, question)).status),
+        [...PATHS, '/metrics/hosts', '/metrics/nodes'].map(
+          async (path) => (await gateway.ask('GET', path, question)).status,
+        ),
       );
     const headers = { 'Impersonate-User': 'prometheus' };
-    expect(await statuses({ as: null })).toEqual([401, 401, 401, 401]);
-    expect(await statuses({ headers })).toEqual([403, 403, 403, 403]);
+    expect(await statuses({ as: null })).toEqual(Array(5).fill(401));
+    expect(await statuses({ headers })).toEqual(Array(5).fill(403));
     await gateway.cluster.apply(bindingOf('prometheus', 'ClusterRole/system:monitoring'));
-    expect(await statuses({ headers })).toEqual([200, 200, 200, 200]);
+    expect(await statuses({ headers })).toEqual(Array(5).fill(200));
   });
 
   test('it counts its own requests, and unknown paths create no labels', async () => {

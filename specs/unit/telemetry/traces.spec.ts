@@ -1,14 +1,18 @@
 // Traces of in-memory clusters, through the provider that an application registers.
 import { AsyncLocalStorage } from 'node:async_hooks';
+import { readFileSync } from 'node:fs';
+import { request } from 'node:https';
 import { type Context, context, ROOT_CONTEXT, trace } from '@opentelemetry/api';
 import {
   AlwaysOffSampler,
   BasicTracerProvider,
   InMemorySpanExporter,
   type Sampler,
+  SamplingDecision,
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-base';
 import { type Cluster, startCluster } from 'troupe';
+import { parse } from 'yaml';
 import { encode } from '../../../messaging/envelope.ts';
 import { ancestry, type SeenSpan, stages, webDeployment } from '../../support/telemetry.ts';
 
@@ -128,6 +132,49 @@ test("a client's request is a child of the application's active span", async () 
   await cluster.advance('5s');
   expect(named('api apply deployments')).toMatchObject([{ parentId: own.spanId }]);
   expect(named('cri StartContainer')).toMatchObject([{ traceId: own.traceId }]);
+});
+
+test('the gateway decides once whether a request is sampled, and traces reads only on request', async () => {
+  const { NOT_RECORD, RECORD_AND_SAMPLED } = SamplingDecision;
+  const { spans, exporter } = register({
+    shouldSample: (_context, _traceId, name) => ({
+      decision: name === 'gateway create secrets' ? NOT_RECORD : RECORD_AND_SAMPLED,
+    }),
+  });
+  await using cluster = await startCluster({ nodes: 0, api: true });
+  const { clusters, users } = parse(readFileSync(cluster.kubeconfigPath, 'utf8'));
+  const config = { ...clusters[0].cluster, ...users[0].user };
+  const [ca, cert, key] = ['certificate-authority', 'client-certificate', 'client-key'].map((name) =>
+    atob(config[`${name}-data`]),
+  );
+  const tracedBy = async (method: string, plural: string, kind?: string, headers = {}) => {
+    exporter.reset();
+    const url = `${config.server}/api/v1/namespaces/default/${plural}`;
+    const status = await new Promise((resolve, reject) => {
+      request(url, { method, ca, cert, key, headers, agent: false }, (response) =>
+        response.resume().on('end', () => resolve(response.statusCode)),
+      )
+        .on('error', reject)
+        .end(kind && JSON.stringify({ apiVersion: 'v1', kind, metadata: { name: 'a' } }));
+    });
+    expect(status).toBe(kind ? 201 : 200);
+    return spans().filter(
+      ({ name, attributes }) =>
+        name.includes(plural) && attributes['troupe.object.name'] !== 'kube-root-ca.crt',
+    );
+  };
+  const created = await tracedBy('POST', 'configmaps', 'ConfigMap');
+  expect(stages(ancestry(created, created.find(({ name }) => name === 'configmaps object.create')!))).toBe(
+    'gateway api configmaps',
+  );
+  expect(await tracedBy('POST', 'secrets', 'Secret')).toEqual([]);
+  expect(await tracedBy('GET', 'secrets')).toEqual([]);
+  expect(
+    await tracedBy('GET', 'secrets', undefined, { traceparent: `00-${TRACE_ID}-00f067aa0ba902b7-01` }),
+  ).toMatchObject([
+    { name: 'api list secrets', traceId: TRACE_ID },
+    { name: 'gateway list secrets', traceId: TRACE_ID },
+  ]);
 });
 
 test('spans name objects and error codes, and hold no values', async () => {
