@@ -7,6 +7,8 @@ import { CLUSTER } from './worlds.ts';
 
 const subjects = subjectsOf(CLUSTER);
 const LIMIT_MS = 120_000;
+/** Longer than a pod waits before it retries its placement. */
+const STALL_MS = 25_000;
 
 export interface Load {
   /** Milliseconds from the request to its acknowledgement, one a pod. */
@@ -78,11 +80,17 @@ export async function createPods(world: World, options: LoadOptions): Promise<Lo
     };
     await Promise.all(Array.from({ length: inFlight }, worker));
   }
-  await Promise.race([done, world.clock.sleep(LIMIT_MS)]);
+  for (let before = -1; running.length > before && running.length < count; ) {
+    before = running.length;
+    await Promise.race([done, world.clock.sleep(STALL_MS)]);
+  }
+  const totalMs = performance.now() - startedAt;
   heard.unsubscribe();
+  const [late] = begun.keys();
+  const status = late && JSON.stringify((await client.get('pods', late)).status);
   await client.close();
-  if (running.length < count) throw new Error(`${count - running.length} of ${count} pods are not ${fact}`);
-  return { acked, running, totalMs: performance.now() - startedAt };
+  if (late) throw new Error(`no fact "${fact}" for ${begun.size} of ${count} pods; ${late} has ${status}`);
+  return { acked, running, totalMs };
 }
 
 function podNamed(name: string) {

@@ -5,6 +5,7 @@ import { runInNewContext } from 'node:vm';
 import { startHost } from '../actors/host.ts';
 import { KERNEL_LIMITS } from '../actors/kernel/limits.ts';
 import { startRealNode } from '../actors/node/agent/real.ts';
+import { limitHeapGrowth } from '../daemon/heap.ts';
 import { startSimulatedNode } from '../library/simulated-node.ts';
 import { CLUSTER, connectTo, type Target } from './worlds.ts';
 
@@ -15,6 +16,7 @@ process.once('SIGTERM', () => process.exit(0));
 process.once('disconnect', () => process.exit(1));
 
 if (part === 'host') {
+  limitHeapGrowth();
   const world = await connectTo(target, word);
   // The default pod network has room for 256 nodes.
   await startHost({ world, cluster: CLUSTER, name: word, services: { podNetwork: '10.244.0.0/14' } });

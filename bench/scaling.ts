@@ -8,6 +8,8 @@ import { end, openStage } from './worlds.ts';
 
 const IN_FLIGHT = 200;
 const BATCH = 5_000;
+/** For each host, so that one of three has compiled as much of its code as a single one. */
+const WARM_UP_PODS = 4_000;
 const SETTLE_MS = 30_000;
 /** Hosts take their shares of the shards in this time. */
 const BALANCE_MS = 5_000;
@@ -22,10 +24,10 @@ async function busiestOf(count: number): Promise<number> {
   await using stage = await openStage();
   const hosts: ChildProcess[] = [];
   while (hosts.length < count) hosts.push(await stage.spawn('host', `h${hosts.length}`));
-  await stage.spawn('nodes', '100');
+  await stage.spawn('nodes', '200');
   const world = await stage.connect('load');
   await world.clock.sleep(BALANCE_MS);
-  await cpuPerPod(world, hosts, 'warm', BATCH);
+  await cpuPerPod(world, hosts, 'warm', WARM_UP_PODS * count);
   return cpuPerPod(world, hosts, 'p', BATCH);
 }
 
