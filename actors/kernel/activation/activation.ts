@@ -44,11 +44,6 @@ import { quarantined } from './quarantine.ts';
 import { moved, unstored } from './retry-errors.ts';
 import { Supervision } from './supervision.ts';
 
-/** After a read of what is old, the next one comes so much later, and each further one after twice the time. */
-const OLD_READ_MS = 25;
-/** What is still old then is all there is: the compare-and-set tells. */
-const OLD_READS_MS = 1_000;
-
 export class Activation {
   readonly id: ActorId;
   readonly key: string;
@@ -155,7 +150,8 @@ export class Activation {
     let removing: Decision | undefined;
     const { held } = this;
     let presumed = false;
-    let isUnsure = false;
+    /** The last decision whose write was not acknowledged. */
+    let unsure: Decision | undefined;
     for (let attempt = 1; ; attempt += 1) {
       let mail = received;
       this.checkWanted(mail);
@@ -163,6 +159,7 @@ export class Activation {
         presumed = attempt === 1 && this.isSurelyNew(mail);
         if (!presumed) await this.load(attempt === 1);
       }
+      if (unsure && held.isLastWrite) return this.follow(mail, unsure, held.now!.revision);
       if (held.now && isPartOf(held.now.record, mail)) return this.answerCommitted(mail, attempt > 1);
       if (removing && !held.now) return this.answer(mail, removing);
       if (held.isDeleted) await checkFormer(this.host.bucket, this.key, mail);
@@ -199,11 +196,11 @@ export class Activation {
           listener(hasCode(error, 'UNSURE') ? 'unsure' : undefined);
         // One that is gone when it is read again was deleted by this request, or by another at that moment.
         if (mail.event.type === 'object.delete' && hasCode(error, 'UNSURE')) removing = decision;
-        isUnsure ||= hasCode(error, 'UNSURE');
+        if (hasCode(error, 'UNSURE')) unsure = { ...decision, afterCommit: undefined };
         if (hasCode(error, 'STALE_REVISION')) this.kind.counts.conflicts += 1;
         const again = hasCode(error, 'STALE_REVISION', 'UNSURE');
         if (!again) throw error;
-        if (attempt >= this.host.limits.commitAttempts) throw unstored(this.key, error, isUnsure);
+        if (attempt >= this.host.limits.commitAttempts) throw unstored(this.key, error, unsure !== undefined);
       }
     }
   }
@@ -243,13 +240,7 @@ export class Activation {
 
   /** Reads the record; an unsettled one is asked what it wants, since its last host may have died on the way. */
   private async load(resume: boolean): Promise<void> {
-    let revision = await this.held.load();
-    // A leader that was deposed, or has only just been chosen, may not have all yet: it would be said that something is
-    // not there which was acknowledged.
-    for (let pauseMs = OLD_READ_MS; this.held.isOld && pauseMs < OLD_READS_MS; pauseMs *= 2) {
-      await this.host.world.clock.sleep(pauseMs);
-      revision = await this.held.load();
-    }
+    const revision = await this.held.load();
     const record = this.held.now?.record;
     this.host.committed(this, record, revision);
     if (!record) return;

@@ -3,12 +3,18 @@
 // next compare-and-set tells.
 import { NEVER } from '../../../messaging/buckets.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
+import { hasCode } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { downgraded, newestVersion, upgraded, versionOf } from '../registry/versions.ts';
 import { type ActorRecord, decodeRecord, encodeRecord, objectRevisionOf } from '../store/record.ts';
 import type { ActivationHost } from './activation-host.ts';
 import type { Loaded } from './decide.ts';
+
+/** The pause before a stale read is repeated. It doubles each time. */
+const STALE_READ_MS = 25;
+/** After a pause of this length, a stale read is accepted: the compare-and-set still protects the record. */
+const MAX_STALE_READ_MS = 1_000;
 
 export class HeldRecord {
   private readonly id: ActorId;
@@ -25,6 +31,10 @@ export class HeldRecord {
   private newest = 0;
   /** In which version it is stored; no older one is written over it. */
   private storedVersion = 1;
+  /** The value of the last write that got no reply. */
+  private unacknowledged: Uint8Array | undefined;
+  /** True if the last load found that value: the write was stored, and only its reply was lost. */
+  isLastWrite = false;
 
   constructor(id: ActorId, key: string, definition: ActorDefinition, host: ActivationHost) {
     this.id = id;
@@ -49,6 +59,16 @@ export class HeldRecord {
 
   /** From the stream's leader. Returns the revision, also of a deletion. */
   async load(): Promise<number> {
+    await this.read();
+    // A deposed or newly elected leader can lack an acknowledged write.
+    for (let pauseMs = STALE_READ_MS; this.isOld && pauseMs < MAX_STALE_READ_MS; pauseMs *= 2) {
+      await this.host.world.clock.sleep(pauseMs);
+      await this.read();
+    }
+    return this.revision;
+  }
+
+  private async read(): Promise<void> {
     const entry = await this.host.bucket.get(this.key);
     const stored = entry?.operation === 'put' ? decodeRecord(entry.value, this.key) : undefined;
     const record = stored && upgraded(stored, this.definition, this.key);
@@ -59,7 +79,8 @@ export class HeldRecord {
     // A leader that was deposed and has not heard of it reads what is old.
     this.noticed(this.host.view.get(this.key)?.revision ?? 0);
     this.known = true;
-    return this.revision;
+    const { unacknowledged } = this;
+    this.isLastWrite = !!record && !!unacknowledged && Buffer.compare(entry!.value, unacknowledged) === 0;
   }
 
   /** Goes on as if there had never been one: the compare-and-set tells if that was wrong. */
@@ -88,13 +109,20 @@ export class HeldRecord {
     const stored = encodeRecord(versioned);
     // A user's machine might modify its context later.
     if (!this.definition.isHosted) this.host.view.expect(this.key, stored, versioned);
-    const revision = await this.host.bucket.update(this.key, stored, this.revision || NEVER);
-    this.storedVersion = version;
-    return revision;
+    try {
+      const revision = await this.host.bucket.update(this.key, stored, this.revision || NEVER);
+      this.storedVersion = version;
+      this.unacknowledged = undefined;
+      return revision;
+    } catch (error) {
+      if (hasCode(error, 'UNSURE')) this.unacknowledged = stored;
+      throw error;
+    }
   }
 
   /** Errors: as of {@link store}. */
   remove(user?: string): Promise<number> {
+    this.unacknowledged = undefined;
     return this.host.bucket.delete(this.key, this.held?.revision ?? 0, user);
   }
 

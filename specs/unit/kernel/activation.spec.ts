@@ -145,6 +145,17 @@ test('the reply to a write is lost: the change is made once and acknowledged', a
   expect((await stored()).object.status.count).toBe(1);
 });
 
+test('the reply to a write is lost: its fact is still announced, once', async () => {
+  const { world, send, bus } = await started();
+  const facts: string[] = [];
+  bus.subscribe(subjects.facts('counters'), ({ subject }) => facts.push(subject.split('.').at(-1)!));
+  world.network.faults = { onWrite: (_client, bucket) => (bucket === 'troupe_spec' ? 'loseReply' : 'ok') };
+  const patched = await send('object.patch', {}, { metadata: { annotations: { a: 'b' } } });
+  await world.clock.advance(10_000);
+  expect(patched.metadata.annotations).toEqual({ a: 'b' });
+  expect(facts).toEqual(['changed']);
+});
+
 test('the write itself is lost: it is made again', async () => {
   const { world, send, stored } = await started();
   let lose = 1;
