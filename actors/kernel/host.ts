@@ -58,7 +58,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   private readonly dispatcher: Dispatcher;
   private readonly incarnation: string;
   readonly catalog: Catalog;
-  private readonly deadlines: Deadlines;
+  readonly deadlines: Deadlines;
   private readonly asking: Asking;
   private readonly performer: Performer;
   private readonly hosts: Hosts;

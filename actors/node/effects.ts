@@ -9,10 +9,12 @@ import { networkOf, overlaps, rangesOf } from '../../schemas/ipv4-range.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
 import { type Kept, keptRecord, readKept, writeKept } from '../kernel/store/kept.ts';
+import type { View } from '../kernel/store/view.ts';
 
 /** The default pod network, and the size of a node's share. */
 export const POD_NETWORK = '10.244.0.0/16';
 export const NODE_PREFIX = 24;
+const VIEW_MS = 1_000;
 
 function idOfRange(cidr: string): ActorId {
   return { plural: 'podcidrs', namespace: '', name: cidr.replace(/[./]/g, '-') };
@@ -25,7 +27,24 @@ export interface ClaimParams {
   readonly machine?: string;
 }
 
+/** The allocations of each host: the last in its queue, and the nodes that wait. */
+const queues = new WeakMap<View, { last: Promise<unknown>; readonly uids: Set<string> }>();
+
+/**
+ * A host allocates one range at a time. Concurrent allocations would all compete for the first free range, and a node
+ * whose slow allocation is retried would get two.
+ */
 const claimCidr: PerformEffect = async (params: ClaimParams, scope) => {
+  const queue = queues.get(scope.view) ?? { last: Promise.resolve(), uids: new Set<string>() };
+  queues.set(scope.view, queue);
+  if (queue.uids.has(scope.uid)) return undefined;
+  queue.uids.add(scope.uid);
+  const allocation = queue.last.then(() => (scope.signal.aborted ? undefined : allocate(params, scope)));
+  queue.last = allocation.catch(() => {}).then(() => queue.uids.delete(scope.uid));
+  return allocation;
+};
+
+const allocate: PerformEffect = async (params: ClaimParams, scope) => {
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
   for (const cidr of candidates(params, scope)) {
     if (await claim(bucket, cidr, params.machine, scope)) return { type: 'node.cidrClaimed', cidr };
@@ -67,7 +86,7 @@ function* candidates({ podNetwork, avoid, machine }: ClaimParams, scope: EffectS
   );
 }
 
-/** Many nodes that come at once all want the first: the more often one comes too late, the further ahead it looks. */
+/** Several hosts compete for the first free range: the more often one loses, the further ahead it looks. */
 function* spread(ranges: string[], { uid }: EffectScope): Iterable<string> {
   for (let lost = 0; ranges.length > 0; lost += 1) {
     const ahead = Math.min(2 ** Math.max(0, lost - 2), ranges.length);
@@ -105,7 +124,9 @@ async function claim(
     spec: { cidr, node: scope.self.name, uid: scope.uid, ...(machine && { machine }) },
   });
   try {
-    await writeKept(bucket, id, record, kept?.revision ?? 0);
+    const revision = await writeKept(bucket, id, record, kept?.revision ?? 0);
+    // The next allocation reads the view.
+    await scope.view.reach(revision, VIEW_MS).catch(() => {});
     return true;
   } catch (error) {
     if (!hasCode(error, 'STALE_REVISION', 'UNSURE')) throw error;

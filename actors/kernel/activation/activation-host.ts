@@ -11,6 +11,7 @@ import type { ActorDefinition, ActorLimits } from '../registry/definition.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { ActorCounts } from '../telemetry/actor-counts.ts';
+import type { Deadlines } from '../timers/deadlines.ts';
 import type { Mail } from './mailbox.ts';
 import type { Effect, Stepper } from './step.ts';
 
@@ -37,6 +38,7 @@ export interface ActivationHost extends AdmissionHost {
   readonly registry: Registry;
   readonly sharedRule: SharedRule | undefined;
   readonly limits: KernelLimits;
+  readonly deadlines: Pick<Deadlines, 'backlog'>;
   readonly inspector: { readonly log: MessageLog | undefined };
   /** False once the host has given up the actor's shard. */
   owns(id: ActorId): boolean;

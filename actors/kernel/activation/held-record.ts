@@ -110,7 +110,9 @@ export class HeldRecord {
     // A user's machine might modify its context later.
     if (!this.definition.isHosted) this.host.view.expect(this.key, stored, versioned);
     try {
-      const revision = await this.host.bucket.update(this.key, stored, this.revision || NEVER);
+      const write = this.host.bucket.update(this.key, stored, this.revision || NEVER);
+      this.host.deadlines.backlog.track(write);
+      const revision = await write;
       this.storedVersion = version;
       this.unacknowledged = undefined;
       return revision;

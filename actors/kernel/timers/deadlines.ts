@@ -6,6 +6,7 @@ import type { Clock } from '../../../messaging/ports.ts';
 import { DEADLINE } from '../activation/decide.ts';
 import type { Answer } from '../activation/mailbox.ts';
 import type { ActorRecord } from '../store/record.ts';
+import { BacklogDelay } from './backlog-delay.ts';
 import { Timers } from './timers.ts';
 
 /** What is needed of the host. */
@@ -18,12 +19,18 @@ export interface DeadlinesHost {
 }
 
 export class Deadlines {
+  readonly backlog: BacklogDelay;
   private readonly host: DeadlinesHost;
   private readonly timers: Timers;
 
   constructor(clock: Clock, host: DeadlinesHost) {
     this.host = host;
-    this.timers = new Timers(clock, (key, deadline) => this.fire(key, deadline));
+    this.backlog = new BacklogDelay(clock);
+    this.timers = new Timers(
+      clock,
+      (key, deadline) => this.fire(key, deadline),
+      () => this.backlog.ms,
+    );
   }
 
   /** The record as it stands at `revision`; undefined when there is none. */

@@ -28,6 +28,7 @@ const MIN_PRUNE_SIZE = 1_024;
 export class Timers {
   private readonly clock: Clock;
   private readonly fire: (key: string, id: string) => void;
+  private readonly delayMs: () => number;
   private readonly heap = new Heap<Due>((left, right) => left.at < right.at);
   private readonly known = new Map<string, Known>();
   private readonly failures = new Map<string, number>();
@@ -36,7 +37,9 @@ export class Timers {
   /** What the time of day was when the clock began to measure. */
   private beganAt: number;
 
-  constructor(clock: Clock, fire: (key: string, id: string) => void) {
+  /** `delayMs`: how long after their time deadlines fire at the moment. */
+  constructor(clock: Clock, fire: (key: string, id: string) => void, delayMs = () => 0) {
+    this.delayMs = delayMs;
     this.clock = clock;
     this.fire = fire;
     this.beganAt = clock.now() - clock.monotonic();
@@ -128,7 +131,7 @@ export class Timers {
     const first = this.heap.first;
     if (!first || (this.alarm && this.alarm.at <= first.at)) return;
     this.alarm?.timer.cancel();
-    const delayMs = Math.min(Math.max(first.at - this.clock.now(), 0), LONGEST_MS);
+    const delayMs = Math.min(Math.max(first.at + this.delayMs() - this.clock.now(), 0), LONGEST_MS);
     const timer = this.clock.after(delayMs, () => {
       this.alarm = undefined;
       this.run();
@@ -138,7 +141,7 @@ export class Timers {
 
   private run(): void {
     this.heedClock();
-    const now = this.clock.now();
+    const now = this.clock.now() - this.delayMs();
     for (let due = this.heap.first; due && due.at <= now; due = this.heap.first) {
       this.heap.pop();
       const at = this.known.get(due.key)?.deadlines.get(due.id);

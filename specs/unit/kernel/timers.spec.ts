@@ -1,3 +1,4 @@
+import { BacklogDelay } from '../../../actors/kernel/timers/backlog-delay.ts';
 import { Timers } from '../../../actors/kernel/timers/timers.ts';
 import { ManualClock } from '../../../messaging/memory/index.ts';
 
@@ -76,4 +77,30 @@ test('cancelled deadlines do not accumulate', async () => {
   expect((timers as any).heap.size).toBeLessThan(1_024);
   await clock.advance(200);
   expect(fired).toEqual(['kept/due@100']);
+});
+
+describe('while commits are slow', () => {
+  async function firedWith(commits: number) {
+    const clock = new ManualClock(0);
+    const backlog = new BacklogDelay(clock);
+    const fired: number[] = [];
+    const timers = new Timers(
+      clock,
+      () => fired.push(clock.now()),
+      () => backlog.ms,
+    );
+    for (let index = 0; index < commits; index += 1) backlog.track(clock.sleep(500));
+    timers.set('a', { retry: 1_000 }, 1);
+    timers.set('b', { later: 5_000 }, 1);
+    await clock.advance(10_000);
+    return fired;
+  }
+
+  test('deadlines wait for a backlog of commits, and are on time again afterwards', async () => {
+    expect(await firedWith(100)).toEqual([3_000, 5_000]);
+  });
+
+  test('a few slow commits delay nothing', async () => {
+    expect(await firedWith(10)).toEqual([1_000, 5_000]);
+  });
 });

@@ -53,3 +53,22 @@ test('a machine whose Node object was deleted comes back with the range that it 
   expect(await rangeOf('n1')).toBe('10.244.1.0/24');
   await machine.agent!.stop({ leavePods: false });
 });
+
+test('nodes that join together on a slow store get one range each, with one write each', async () => {
+  const { world, rangeOf } = await started();
+  let writes = 0;
+  world.network.faults = {
+    onWrite(_client, _bucket, key) {
+      if (!key.startsWith('podcidrs.')) return 'ok';
+      writes += 1;
+      return { delayMs: 1_500 };
+    },
+  };
+  const names = Array.from({ length: 12 }, (_, index) => `n${index}`);
+  for (const name of names) await world.agent(name, false);
+  await world.clock.advance(60_000);
+  const ranges = new Set();
+  for (const name of names) ranges.add(await rangeOf(name));
+  expect(ranges).toEqual(new Set(names.map((_name, index) => `10.244.${index}.0/24`)));
+  expect(writes).toBe(12);
+});
