@@ -70,6 +70,10 @@ export class NodeTable implements Scene {
     return this.candidates.values();
   }
 
+  get nodeCount(): number {
+    return this.candidates.size;
+  }
+
   node(name: string): Candidate | undefined {
     return this.candidates.get(keyOf({ plural: 'nodes', namespace: '', name }));
   }
@@ -133,7 +137,7 @@ export class NodeTable implements Scene {
   }
 
   nominated(node: string): readonly Nominated[] {
-    return this.rooms.get(node) ?? NOBODY;
+    return (this.rooms.size > 0 && this.rooms.get(node)) || NOBODY;
   }
 
   private take({ key, now, revision }: Change): void {

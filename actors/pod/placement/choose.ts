@@ -36,6 +36,7 @@ export const SCORES: Readonly<Record<string, { readonly weight: number; readonly
   ImageLocality: { weight: 1, score: imageLocality },
 };
 
+const SAMPLE_NODES = 100;
 const ALL_FILTERS = Object.values(FILTERS);
 const ALL_SCORES = Object.values(SCORES);
 
@@ -64,7 +65,18 @@ export function choose(pod: Wanted, scene: Scene, most = Number.POSITIVE_INFINIT
     if (refusal === undefined) fitting.push(node);
     else refused.set(node.name, refusal);
   }
-  return { ranked: bestOf(pod, scene, fitting, most), fitting, refused };
+  const scored = most < SAMPLE_NODES ? sampleOf(pod, fitting) : fitting;
+  return { ranked: bestOf(pod, scene, scored, most), fitting, refused };
+}
+
+/** Like kube-scheduler, a large cluster scores only some nodes. A pod that may prefer particular ones gets all. */
+function sampleOf(pod: Wanted, nodes: readonly Candidate[]): readonly Candidate[] {
+  const hasPreferences = pod.nodeAffinity || pod.rules || pod.nominated || pod.spread.length > 0;
+  if (hasPreferences || nodes.length <= 2 * SAMPLE_NODES) return nodes;
+  const lot = hashOf(pod.uid);
+  const below = (2 ** 32 * SAMPLE_NODES) / nodes.length;
+  const sample = nodes.filter((node) => tieOf(lot, node) < below);
+  return sample.length < SAMPLE_NODES / 2 ? nodes : sample;
 }
 
 /**

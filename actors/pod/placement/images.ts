@@ -30,7 +30,7 @@ function madeFull(image: string): string {
 
 export const imageLocality: Score = ({ images }, scene, nodes) => {
   // An image that few nodes have counts for less, or all of its pods would gather there.
-  const weights = images.map((name) => scene.nodesWithImage(name) / Math.max(1, nodes.length));
+  const weights = images.map((name) => scene.nodesWithImage(name) / Math.max(1, scene.nodeCount));
   if (weights.every((weight) => weight === 0)) return undefined;
   const most = MOST_BYTES * images.length;
   return nodes.map((node) => {

@@ -84,6 +84,7 @@ export interface RuledPods {
 
 export interface Scene {
   readonly nodes: Iterable<Candidate>;
+  readonly nodeCount: number;
   /** How many of these pods are on each node. */
   count(set: PodSet): ReadonlyMap<string, number>;
   /** How many pods of this controller are on each node, not counting terminating ones. */
@@ -122,6 +123,7 @@ export function without(scene: Scene, pods: readonly Placed[]): Scene {
         }
       },
     },
+    nodeCount: scene.nodeCount,
     count: (set) =>
       less(
         scene.count(set),

@@ -22,6 +22,7 @@ export class Look {
     this.table = table;
     this.scene = {
       nodes: { [Symbol.iterator]: () => table.nodes[Symbol.iterator]() },
+      nodeCount: table.nodeCount,
       count: (set) => table.count(set),
       ruled: () => table.ruled(),
       storage: table.storage,
