@@ -6,21 +6,17 @@ import { Session } from 'node:inspector/promises';
 import type { AddressInfo } from 'node:net';
 import { trace } from '@opentelemetry/api';
 import { OTLPTraceExporter } from '@opentelemetry/exporter-trace-otlp-proto';
-import {
-  BasicTracerProvider,
-  BatchSpanProcessor,
-  TraceIdRatioBasedSampler,
-} from '@opentelemetry/sdk-trace-base';
+import { BasicTracerProvider, BatchSpanProcessor } from '@opentelemetry/sdk-trace-base';
 import { type Cluster, startCluster } from '../library/cluster.ts';
 import { type Figure, quantile } from './figures.ts';
 
 const PODS = 1_000;
-const ROUNDS = 7;
+const ROUNDS = 8;
 const TELEMETRY_FILE = /\/telemetry[/.]/;
 
 /**
  * `telemetry-off`: CPU profile samples in or below a telemetry file, against all busy samples. Two builds cannot be
- * timed within 2 % on shared hardware. `tracing-on`, `tracing-unsampled`: CPU time per pod; baseline: tracing off.
+ * timed within 2 % on shared hardware. `tracing-on`: CPU time per pod; baseline: tracing off.
  * `metrics-scrape`: a host's first scrape after the rollout; baseline: the next one.
  */
 export async function telemetryCost(): Promise<Figure[]> {
@@ -30,20 +26,13 @@ export async function telemetryCost(): Promise<Figure[]> {
   try {
     for (let round = 0; round < 2; round += 1) await cpuPerPod();
     const off = await profiledShare();
-    const rounds: Record<'off' | 'on' | 'unsampled', number>[] = [];
+    const modes = [() => cpuPerPod(), () => traced(url)];
+    const samples: number[][] = [[], []];
+    // Each mode goes first equally often, because a run inherits the garbage of the one before.
     for (let round = 0; round < ROUNDS; round += 1)
-      rounds.push({ off: await cpuPerPod(), on: await traced(url, 1), unsampled: await traced(url, 0) });
-    const median = (mode: keyof (typeof rounds)[number]) =>
-      quantile(
-        rounds.map((round) => round[mode]),
-        0.5,
-      );
-    return [
-      off,
-      { name: 'tracing-on', value: median('on'), unit: 'ms/pod', baseline: median('off') },
-      { name: 'tracing-unsampled', value: median('unsampled'), unit: 'ms/pod', baseline: median('off') },
-      await scrapeTime(),
-    ];
+      for (const mode of round % 2 === 0 ? [0, 1] : [1, 0]) samples[mode]!.push(await modes[mode]!());
+    const [baseline, value] = samples.map((times) => quantile(times, 0.5));
+    return [off, { name: 'tracing-on', value: value!, unit: 'ms/pod', baseline }, await scrapeTime()];
   } finally {
     collector.close();
   }
@@ -67,12 +56,11 @@ async function cpuPerPod(flush?: () => Promise<void>): Promise<number> {
   return (user + system) / 1_000 / PODS;
 }
 
-async function traced(url: string, ratio: number): Promise<number> {
+async function traced(url: string): Promise<number> {
   const batches = new BatchSpanProcessor(new OTLPTraceExporter({ url, concurrencyLimit: 1_000 }), {
     maxQueueSize: 100_000,
   });
-  const sampler = new TraceIdRatioBasedSampler(ratio);
-  const provider = new BasicTracerProvider({ sampler, spanProcessors: [batches] });
+  const provider = new BasicTracerProvider({ spanProcessors: [batches] });
   trace.setGlobalTracerProvider(provider);
   try {
     return await cpuPerPod(() => provider.forceFlush());
