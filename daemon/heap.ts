@@ -1,13 +1,53 @@
-// V8 settings for Troupe's own long-running processes. Never used in a program that embeds Troupe.
-import { setFlagsFromString } from 'node:v8';
+// Memory settings for Troupe's own long-running processes. Never used in a program that embeds Troupe.
+import { performance } from 'node:perf_hooks';
+import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 
-/** By default, V8 lets the heap grow to four times its live size before the next full collection. */
+const CHECK_MS = 10_000;
+const IDLE_UTILIZATION = 0.1;
+const MIN_GROWTH_BYTES = 32 * 2 ** 20;
+/** The collection stops the process, for about 0.2 s per 100 MB. A larger heap is left to V8, which takes minutes. */
+const MAX_HEAP_BYTES = 256 * 2 ** 20;
+
+export interface HeapUsage {
+  /** The share of the last interval in which the event loop was busy. */
+  readonly utilization: number;
+  readonly heapBytes: number;
+  /** The size of the heap after the last collection. */
+  readonly collectedBytes: number;
+}
+
+export function isWorthCollecting({ utilization, heapBytes, collectedBytes }: HeapUsage): boolean {
+  const hasGrown = heapBytes - collectedBytes >= MIN_GROWTH_BYTES;
+  return utilization < IDLE_UTILIZATION && hasGrown && heapBytes <= MAX_HEAP_BYTES;
+}
+
+/** Lets the heap grow to twice its live size instead of four times, and returns the memory of a burst once idle. */
 export function limitHeapGrowth(): void {
-  setFlagsFromString('--heap-growing-percent=40');
+  setFlagsFromString('--heap-growing-percent=100');
+  let since = performance.eventLoopUtilization();
+  let collectedBytes = getHeapStatistics().total_heap_size + MIN_GROWTH_BYTES;
+  setInterval(async () => {
+    const { utilization } = performance.eventLoopUtilization(since);
+    since = performance.eventLoopUtilization();
+    const heapBytes = getHeapStatistics().total_heap_size;
+    if (!isWorthCollecting({ utilization, heapBytes, collectedBytes })) return;
+    await collectGarbage();
+    // The young generation grows back with any work.
+    collectedBytes = getHeapStatistics().total_heap_size + MIN_GROWTH_BYTES;
+  }, CHECK_MS).unref();
+}
+
+/** Compacts and shrinks the heap. The session is in-process and opens no port. */
+async function collectGarbage(): Promise<void> {
+  if (!process.features.inspector) return;
+  const session = new (await import('node:inspector')).Session();
+  session.connect();
+  await new Promise((resolve) => session.post('HeapProfiler.collectGarbage', resolve));
+  session.disconnect();
 }
 
 /** For a process with little work, whose young generation need not grow. */
 export function keepHeapMinimal(): void {
-  limitHeapGrowth();
+  setFlagsFromString('--heap-growing-percent=40');
   setFlagsFromString('--semi-space-growth-factor=1');
 }
