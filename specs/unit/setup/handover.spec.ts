@@ -31,10 +31,16 @@ beforeEach(async () => {
     'dist/index.js': '',
     [ESBUILD]: `exports.build = async ({ outdir, outfile }) => {
       if (outfile) return require('fs').writeFileSync(outfile, 'exports.index = exports.lab = () => ({});');
-      require('fs').mkdirSync(outdir);
+      require('fs').mkdirSync(outdir, { recursive: true });
       require('fs').writeFileSync(outdir + '/main.js', ${JSON.stringify(`${SHOW} process.exit(5);`)});
     };
     exports.stop = async () => {};`,
+    ...Object.fromEntries(
+      ['@dagrejs/dagre', '@dagrejs/graphlib', 'fp-ts', 'preact'].map((name) => [
+        `node_modules/${name}/LICENSE`,
+        '',
+      ]),
+    ),
     [TSC]: '',
     [BIOME]: '',
     'specs/conformance/c.spec.ts': '',
