@@ -101,7 +101,7 @@ test('an apply step reads a file next to the scenario, in the encodings of -f', 
     'sim run -f single.yaml --scenario steps/apply.yaml --seeds 1 -o json',
   );
   const { pods } = (JSON.parse(stdout) as Report).passingExample!.timeline;
-  expect(pods.filter(({ spans }) => spans.at(-1)!.state === 'Ready').length).toBeGreaterThanOrEqual(3);
+  expect(pods.filter(({ spans }) => spans.at(-1)!.state === 'Ready')).toHaveLength(3);
 });
 
 test('errors that only the run finds have their file and line', async () => {
