@@ -10,6 +10,7 @@ export interface Live extends Omit<Update, 'changed' | 'removed'> {
 }
 
 const MAX_DEPARTED = 2_000;
+const MAX_REST_MS = 250;
 const RECONNECT_MS = 1_000;
 /** Browsers allow six connections to a server, so pages in the background give up theirs. */
 const HIDDEN_MS = 10_000;
@@ -22,10 +23,34 @@ export function useLive(namespace: string): Live {
     if (!isShown) return;
     const stop = new AbortController();
     const known = state.namespace === namespace ? state.live : EMPTY;
-    void follow(namespace, known, stop.signal, (live) => setState({ namespace, live }));
+    void follow(
+      namespace,
+      known,
+      stop.signal,
+      paced((live) => stop.signal.aborted || setState({ namespace, live })),
+    );
     return () => stop.abort();
   }, [namespace, isShown]);
   return state.namespace === namespace ? state.live : EMPTY;
+}
+
+/** After each render it rests for as long as the render took, and then shows only the latest value. */
+function paced(render: (live: Live) => void): (live: Live) => Promise<void> {
+  let latest: Live | undefined;
+  let isBusy = false;
+  return async (live) => {
+    latest = live;
+    if (isBusy) return;
+    isBusy = true;
+    while (latest) {
+      const startedMs = performance.now();
+      render(latest);
+      latest = undefined;
+      await pause(0);
+      await pause(Math.min(performance.now() - startedMs, MAX_REST_MS));
+    }
+    isBusy = false;
+  };
 }
 
 function useIsShown(): boolean {
@@ -69,7 +94,7 @@ async function follow(
   }
 }
 
-/** All the lines that have arrived, so that a slow page renders once for many. */
+/** Yields all the complete lines that have arrived. */
 async function* updatesIn({ body }: Response): AsyncGenerator<Update[]> {
   const reader = body!.pipeThrough(new TextDecoderStream()).getReader();
   let rest = '';

@@ -41,12 +41,17 @@ export interface Filter {
 const RANK: Readonly<Record<Health, number>> = { bad: 0, warn: 1, good: 2, idle: 3 };
 const WORKLOAD = /^(deployments|(replica|stateful|daemon)sets|replicationcontrollers|(cron)?jobs)\./;
 
-const is = (plural: string) => (item: Item) => item.key.startsWith(`${plural}.`);
-const [isPod, isNode, isService] = [is('pods'), is('nodes'), is('services')];
+const is = (prefix: string) => (item: Item) => item.key.startsWith(prefix);
+const [isPod, isNode, isService, isNamespace] = [
+  is('pods.'),
+  is('nodes.'),
+  is('services.'),
+  is('namespaces.'),
+];
 const isAttachment = ({ key }: Item): boolean =>
   /^(services|ingresses|persistentvolume(claim)?s)\./.test(key);
 
-export function problemsFirst(left: Item, right: Item): number {
+function problemsFirst(left: Item, right: Item): number {
   return RANK[left.health] - RANK[right.health] || (left.key < right.key ? -1 : 1);
 }
 
@@ -71,12 +76,12 @@ export function familyOf(key: string, items: Iterable<Item>): string[] {
 }
 
 export function mapOf(given: Iterable<Item>, filter: Filter = {}): ClusterMap {
-  const { items, servicesOf } = withServices([...given].filter((item) => !is('namespaces')(item)));
+  const { items, servicesOf } = withServices([...given].filter((item) => !isNamespace(item)));
   const byKey = new Map(items.map((item) => [item.key, item]));
   const kept = keptBy(filter, items, byKey, servicesOf).sort(problemsFirst);
   const owning = kept.filter((item) => !isNode(item) && !isAttachment(item));
   const children = groupBy(owning, (item) => [ownerOf(item, byKey)?.key ?? '']);
-  const ingressesOf = groupBy(items.filter(is('ingresses')), ({ uses = [] }) => uses);
+  const ingressesOf = groupBy(items.filter(is('ingresses.')), ({ uses = [] }) => uses);
   const attached = new Set<Item>();
   const rowOf = (id: string, tree: Branch): Row => {
     const members = membersOf(tree);
@@ -110,7 +115,8 @@ export function mapOf(given: Iterable<Item>, filter: Filter = {}): ClusterMap {
   const pods = kept.filter(isPod);
   const podsOn = groupBy(pods, ({ node }) => (node ? [node] : []));
   const nodes = items.filter((item) => isNode(item) && (podsOn.has(item.name) || kept.includes(item)));
-  const shown = new Set([...nodes, ...attached, ...rows.flatMap(({ tree }) => membersOf(tree))]);
+  const shown = new Set([...nodes, ...attached]);
+  for (const { tree } of rows) for (const item of membersOf(tree)) shown.add(item);
   return {
     rows,
     nodes: nodes.sort(problemsFirst).map((item) => ({ item, pods: podsOn.get(item.name) ?? [] })),
@@ -134,7 +140,7 @@ function ownerOf(item: Item, byKey: ReadonlyMap<string, Item>): Item | undefined
 function branchOf(item: Item | undefined, children: ReadonlyMap<string, readonly Item[]>): Branch {
   const isBranch = ({ key }: Item): boolean => children.has(key) || WORKLOAD.test(key);
   const isOldRevision = (child: Item): boolean =>
-    item !== undefined && is('replicasets')(child) && child.health === 'idle' && !children.has(child.key);
+    item !== undefined && is('replicasets.')(child) && child.health === 'idle' && !children.has(child.key);
   const own = (children.get(item?.key ?? '') ?? []).filter((child) => !isOldRevision(child));
   return {
     item,
@@ -144,7 +150,7 @@ function branchOf(item: Item | undefined, children: ReadonlyMap<string, readonly
 }
 
 function membersOf({ item, branches, leaves }: Branch): Item[] {
-  return [item ? [item] : [], leaves, ...branches.map(membersOf)].flat();
+  return (item ? [item] : []).concat(leaves, ...branches.map(membersOf));
 }
 
 /** Finds the Services of each pod, and gives each Service the health of its pods. */

@@ -168,11 +168,12 @@ export class Feed {
     }
   }
 
-  #set({ keys }: KindWatch, key: string, item: Item | undefined): void {
+  /** The first list of a kind is sent in one piece, because the page renders after each update. */
+  #set({ keys, isListed }: KindWatch, key: string, item: Item | undefined): void {
     if (item) keys.add(key);
     else keys.delete(key);
     this.#pending.set(key, item);
-    this.#changed();
+    if (isListed) this.#changed();
   }
 
   /** During an outage the last known objects stay on the page. */
