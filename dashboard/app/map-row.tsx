@@ -122,7 +122,9 @@ function Leaves({ leaves, isLoose }: { readonly leaves: readonly Item[]; readonl
           {(isLoose || item.kind !== 'Pod') && (
             <span class="muted">{SHORT_KINDS[item.kind] ?? item.kind}</span>
           )}
-          <strong>{item.name}</strong>
+          <strong>
+            <bdi>{item.name}</bdi>
+          </strong>
           <span class="status">{item.status === 'Running' ? '' : item.status}</span>
           <span class="muted">{item.node}</span>
         </a>

@@ -9,7 +9,7 @@ import { usePage } from './page.ts';
 import { SidePanel } from './side-panel.tsx';
 
 const ROWS_PER_PAGE = 20;
-const NODES_PER_PAGE = 12;
+const NODES_PER_PAGE = 11;
 const MAX_PROBLEMS = 3;
 /** A node with more pods shows a bar. */
 const MAX_DOTS = 16;
