@@ -12,6 +12,8 @@ import { CLUSTER, SwarmCluster } from './support/cluster.ts';
 import { CALM, type Swarm } from './support/swarm.ts';
 
 const SEEDS = Number(process.env.SEEDS ?? 6);
+/** About one seed in three shows the planted bug, and any change of timing moves them. */
+const SEARCHED_SEEDS = 30;
 const ZONE = 'topology.kubernetes.io/zone';
 const NODES = 6;
 /** Two nodes a zone. */
@@ -122,20 +124,20 @@ test.each(Object.keys(FAITHFUL))(
 );
 
 test.each(Object.keys(FAITHFUL))(
-  '%s: a pod that does not look again breaks it within the seeds',
+  '%s: some seed breaks it, but only if a bound pod is not checked again',
   async (rule) => {
+    const holds = async (seed: number) =>
+      FAITHFUL[rule]!((await placeAtOnce(seed, named(COUNT[rule]!, rule))).zones);
     const { get } = PlacedPods.prototype;
+    let seed = 0;
     PlacedPods.prototype.get = () => undefined;
     try {
-      let found = 0;
-      for (let seed = 0; seed < SEEDS && found === 0; seed += 1) {
-        const { zones } = await placeAtOnce(seed, named(COUNT[rule]!, rule));
-        if (!FAITHFUL[rule]!(zones)) found += 1;
-      }
-      expect(found).toBe(1);
+      while (seed < SEARCHED_SEEDS && (await holds(seed))) seed += 1;
     } finally {
       PlacedPods.prototype.get = get;
     }
+    expect(seed).toBeLessThan(SEARCHED_SEEDS);
+    expect(await holds(seed)).toBe(true);
   },
   120_000,
 );
