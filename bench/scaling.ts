@@ -28,7 +28,7 @@ async function busiestOf(count: number): Promise<number> {
   const world = await stage.connect('load');
   await world.clock.sleep(BALANCE_MS);
   await cpuPerPod(world, hosts, 'warm', WARM_UP_PODS * count);
-  return cpuPerPod(world, hosts, 'p', BATCH);
+  return await cpuPerPod(world, hosts, 'p', BATCH);
 }
 
 /** `growth`: 1,000 nodes and 50,000 pods. The baseline is 100 nodes and 5,000 pods. */
