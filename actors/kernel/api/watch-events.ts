@@ -14,10 +14,18 @@ export type ChangeType = 'ADDED' | 'MODIFIED' | 'DELETED';
 export interface EncodedEvent {
   readonly data: Uint8Array;
   readonly resourceVersion: string;
+  /** The batches that it has been added to. */
+  batches: number;
 }
 
 /** A batch is sent before it would exceed this size. */
 const BATCH_BYTES = 64 * 1024;
+/**
+ * Sending a batch costs about a third of this. After a change with many watchers, each pauses this long for every
+ * other one, so that the fan-out leaves the host time for writes.
+ */
+const PAUSE_MS_PER_WATCHER = 0.5;
+const MAX_PAUSE_MS = 100;
 const NEWLINE = Uint8Array.of(10);
 
 /** Undefined if a watcher with these criteria is not told of the change. */
@@ -42,6 +50,7 @@ export function encodeEvent(type: string, given: KubeObject, kind: Kind, forGate
   return {
     data: encode({ type, object: forGateway ? withImpliedManager(object, kind) : object }),
     resourceVersion: object.metadata.resourceVersion!,
+    batches: 0,
   };
 }
 
@@ -61,38 +70,48 @@ export function encodeChange(
   return event;
 }
 
-/** Joins the events of one event loop turn into lines of JSON. */
+/** Gets the resource version of the last event. Must not throw. */
+type SendBatch = (lines: Uint8Array, resourceVersion: string) => void;
+
+/** Joins the events of one event loop turn, or of one pause, into lines of JSON. */
 export class EventBatch {
   private readonly clock: Clock;
   private readonly maxBytes: number;
-  private readonly send: (lines: EncodedEvent) => void;
+  private readonly send: SendBatch;
   private chunks: Uint8Array[] = [];
   private bytes = 0;
-  private resourceVersion = '';
+  private last: EncodedEvent | undefined;
+  private pausedUntil = 0;
   private timer: Timer | undefined;
 
-  /** `send` gets the resource version of the last event, and must not throw. */
-  constructor(clock: Clock, maxPayloadBytes: number, send: (lines: EncodedEvent) => void) {
+  constructor(clock: Clock, maxPayloadBytes: number, send: SendBatch) {
     this.clock = clock;
     this.maxBytes = Math.min(BATCH_BYTES, maxPayloadBytes / 2);
     this.send = send;
   }
 
   /** False for an event that is larger than a batch: its implied `managedFields` might not fit in a message. */
-  add({ data, resourceVersion }: EncodedEvent): boolean {
+  add(event: EncodedEvent): boolean {
+    const { data } = event;
     if (data.length >= this.maxBytes) return false;
     if (this.bytes + data.length > this.maxBytes) this.flush();
     this.chunks.push(data, NEWLINE);
     this.bytes += data.length + 1;
-    this.resourceVersion = resourceVersion;
-    this.timer ??= this.clock.after(0, () => this.flush());
+    this.last = event;
+    event.batches += 1;
+    this.timer ??= this.clock.after(Math.max(0, this.pausedUntil - this.clock.monotonic()), () =>
+      this.flush(),
+    );
     return true;
   }
 
   flush(): void {
-    const { chunks, bytes, resourceVersion } = this;
+    const { chunks, bytes, last } = this;
     this.clear();
-    if (bytes > 0) this.send({ data: Buffer.concat(chunks, bytes), resourceVersion });
+    if (!last) return;
+    const pauseMs = Math.min(Math.floor(PAUSE_MS_PER_WATCHER * (last.batches - 1)), MAX_PAUSE_MS);
+    this.pausedUntil = this.clock.monotonic() + pauseMs;
+    this.send(Buffer.concat(chunks, bytes), last.resourceVersion);
   }
 
   clear(): void {
@@ -100,5 +119,6 @@ export class EventBatch {
     this.timer = undefined;
     this.chunks = [];
     this.bytes = 0;
+    this.last = undefined;
   }
 }

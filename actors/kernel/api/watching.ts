@@ -69,7 +69,7 @@ class WatchSender {
       convertAll && new ConversionQueue(convertAll, ({ code, message }) => this.fail(code, message));
     const { message, clock, bus } = request;
     if (message.headers[HEADER.batch] === undefined) return;
-    this.batch = new EventBatch(clock, bus.maxPayloadBytes, ({ data, resourceVersion }) =>
+    this.batch = new EventBatch(clock, bus.maxPayloadBytes, (data, resourceVersion) =>
       this.respond(data, { [HEADER.batch]: resourceVersion }),
     );
   }

@@ -1,0 +1,41 @@
+import { EventBatch } from '../../../actors/kernel/api/watch-events.ts';
+import { ManualClock } from '../../../messaging/memory/index.ts';
+
+/** What the first watcher receives of three changes, 10 ms apart. */
+async function batchesWith(watchers: number) {
+  const clock = new ManualClock();
+  const sent: unknown[] = [];
+  const batches = Array.from(
+    { length: watchers },
+    (_, index) =>
+      new EventBatch(clock, 1_000_000, (lines, version) => {
+        if (index === 0) sent.push([clock.monotonic(), String(lines), version]);
+      }),
+  );
+  for (const resourceVersion of ['1', '2', '3']) {
+    const event = { data: Buffer.from(resourceVersion), resourceVersion, batches: 0 };
+    for (const batch of batches) batch.add(event);
+    await clock.advance(10);
+  }
+  await clock.advance(1_000);
+  return sent;
+}
+
+test('a single watcher gets each event at once', async () => {
+  expect(await batchesWith(1)).toEqual([
+    [0, '1\n', '1'],
+    [10, '2\n', '2'],
+    [20, '3\n', '3'],
+  ]);
+});
+
+test('many watchers get the first event at once, and the next ones together, within 100 ms', async () => {
+  expect(await batchesWith(101)).toEqual([
+    [0, '1\n', '1'],
+    [50, '2\n3\n', '3'],
+  ]);
+  expect(await batchesWith(1_000)).toEqual([
+    [0, '1\n', '1'],
+    [100, '2\n3\n', '3'],
+  ]);
+});
