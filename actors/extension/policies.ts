@@ -54,7 +54,7 @@ const enforcement: AdmissionPlugin = {
   },
 };
 
-/** A message can quote the parameters, so whoever chooses them must be allowed to read them. */
+/** A message can quote the parameters, so the user who sets them must be allowed to read them. */
 const parameterAccess: AdmissionPlugin<AdmissionPolicy & AdmissionPolicyBinding> = {
   name: 'PolicyParameterAccess',
   kinds: OWN_KINDS,

@@ -32,7 +32,7 @@ import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
 
 /** JetStream reads its whole store before it answers. */
 const READY_MS = 20_000;
-/** `GOGC` of 50 saves a third of the server's memory, at no measurable cost. */
+/** With a `GOGC` of 50, Go collects when the heap has grown by half instead of doubled. */
 const SERVER_ENVIRONMENT = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', GOGC: '50' };
 const TERM_MS = 5_000;
 const KILL_MS = 5_000;
