@@ -1,6 +1,6 @@
 // The keyboard shortcuts, and their help.
 import type { VNode } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import { VIEWS } from '../model/route.ts';
 import type { Page } from './page.ts';
 
@@ -47,7 +47,7 @@ function actionFor(key: string, { href, update }: Page): (() => void) | undefine
 export function useShortcuts(page: Page): void {
   const latest = useRef(page);
   latest.current = page;
-  useEffect(() => {
+  useLayoutEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
       const field = (event.target as Element).closest<HTMLElement>('search *, select');
       if (field && (event.key === 'Escape' || event.key === 'Enter')) field.blur();

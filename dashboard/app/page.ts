@@ -1,6 +1,6 @@
 // What all components share: the route, the objects at the time shown, and how to print a time.
 import { createContext } from 'preact';
-import { useContext, useEffect, useRef, useState } from 'preact/hooks';
+import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Filter } from '../model/map.ts';
 import { type Party, partyOf } from '../model/names.ts';
 import type { Item, SessionInfo } from '../model/protocol.ts';
@@ -37,25 +37,36 @@ const ADDRESS_MS = 150;
 
 export function useNavigation(): Navigation {
   const [route, setRoute] = useState(() => parseRoute(location.hash));
+  /** The newest route, and the address when it was last read or written. */
+  const latest = useRef({ route, address: location.hash }).current;
   const pending = useRef<ReturnType<typeof setTimeout>>();
-  useEffect(() => {
-    const onChange = (): void => {
-      clearTimeout(pending.current);
-      setRoute(parseRoute(location.hash));
-    };
-    addEventListener('hashchange', onChange);
-    return () => removeEventListener('hashchange', onChange);
+  const show = (next: Route): void => {
+    clearTimeout(pending.current);
+    latest.route = next;
+    setRoute(next);
+  };
+  const readAddress = (): void => {
+    latest.address = location.hash;
+    show(parseRoute(location.hash));
+  };
+  const writeAddress = (): void => {
+    // A navigation changes the address before its event arrives.
+    if (location.hash !== latest.address) return;
+    history.replaceState(null, '', formatRoute(latest.route));
+    latest.address = location.hash;
+  };
+  useLayoutEffect(() => {
+    // Unlike `hashchange`, it also fires for a link to the current address.
+    addEventListener('popstate', readAddress);
+    return () => removeEventListener('popstate', readAddress);
   }, []);
   return {
     route,
     href: (changes) => formatRoute({ ...route, ...changes }),
-    update: (changes) =>
-      setRoute((current) => {
-        const next = { ...current, ...changes };
-        clearTimeout(pending.current);
-        pending.current = setTimeout(() => history.replaceState(null, '', formatRoute(next)), ADDRESS_MS);
-        return next;
-      }),
+    update: (changes) => {
+      show({ ...latest.route, ...changes });
+      pending.current = setTimeout(writeAddress, ADDRESS_MS);
+    },
   };
 }
 

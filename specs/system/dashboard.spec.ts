@@ -241,6 +241,30 @@ test('the keyboard reaches every view, and the theme follows the system or the b
   await sees(page, '.sequence');
 });
 
+test.each([
+  ['another address', '#/conversation?object=deployments.shop.web', '.sequence'],
+  ['the current address', undefined, '.rows .object'],
+])('a link to %s replaces a filter that is not yet in the address', async (_, link, selector) => {
+  const page = await open('map');
+  await sees(page, '.map[data-loaded=true]');
+  const [wanted, shown] = await page.locator('#search').evaluate((search: HTMLInputElement, link) => {
+    const wanted = link ?? location.hash;
+    // The page's timers run after the navigation and before its `hashchange` event, as on a busy machine.
+    const { setTimeout } = window;
+    const timers: (() => void)[] = [];
+    Object.assign(window, { setTimeout: (timer: () => void) => void timers.push(timer) });
+    search.value = 'nothing';
+    search.dispatchEvent(new Event('input'));
+    Object.assign(window, { setTimeout });
+    location.assign(wanted);
+    for (const timer of timers) timer();
+    return [wanted, location.hash];
+  }, link);
+  expect(shown).toBe(wanted);
+  await sees(page, selector);
+  expect(await page.locator('#search').inputValue()).toBe('');
+});
+
 test('the page says when it has no token, no cluster or no server', async () => {
   await using own = await startCluster();
   const dashboard = await own.dashboard();
