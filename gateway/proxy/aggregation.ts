@@ -7,7 +7,7 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { APIService } from '../../schemas/extension/api-service.ts';
 import type { Resource, Resources } from '../discovery/resources.ts';
 import type { Upstream } from './forward.ts';
-import { type ProxyWorld, serviceBackend } from './subresource.ts';
+import { connectToPod, type ProxyWorld, serviceBackend } from './subresource.ts';
 
 type Certified = NonNullable<HttpTarget['tls']>['client'];
 
@@ -101,9 +101,7 @@ export class Aggregation {
       `${namespace}/${service!.name}`,
       service!.port!,
     );
-    const to = pod
-      ? await this.world.client.portForward(`${namespace}/${pod}`, port, { signal })
-      : { host, port };
+    const to = pod ? await connectToPod(this.world, `${namespace}/${pod}`, port, signal) : { host, port };
     const name = `${service!.name}.${namespace}.svc`;
     const tls = { name, caBundle, isUnverified, client: this.certificate };
     return { target: { to, tls }, path, headers: { host: name, ...headersOf(user) } };

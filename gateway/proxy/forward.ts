@@ -63,6 +63,10 @@ export async function forwardUpgrade(
   socket.destroy();
 }
 
+export function unreachable(why: string): TroupeError {
+  return new TroupeError('UNAVAILABLE', `error trying to reach service: ${why}`);
+}
+
 function open({ target, path, headers }: Upstream, request: IncomingMessage, signal: AbortSignal) {
   const query = /\?.*/.exec(request.url!)?.[0] ?? '';
   const own = without(without(request.headers, HOP_BY_HOP), IDENTITY);
@@ -78,8 +82,7 @@ function replyTo(
   sent: ReturnType<typeof openRequest>,
 ): Promise<{ reply: IncomingMessage; upgraded?: Duplex }> {
   return new Promise((resolve, reject) => {
-    const fail = (why: string) =>
-      reject(new TroupeError('UNAVAILABLE', `error trying to reach service: ${why}`));
+    const fail = (why: string) => reject(unreachable(why));
     sent.on('response', (reply) => resolve({ reply }));
     sent.on('error', ({ message }) => fail(message)).on('close', () => fail('the connection closed'));
     if (!sent.hasHeader('upgrade')) return;

@@ -1,12 +1,13 @@
 // The `proxy` subresource of pods and Services: `…/services/[https:]name[:port]/proxy/<path>`.
 import type { Client } from '../../messaging/client/index.ts';
+import type { RemoteConnection } from '../../messaging/client/remote.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type Backend, backendsOf, noEndpoints } from '../../schemas/service/backends.ts';
 import type { Endpoints } from '../../schemas/service/endpoints.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import type { WatchWorld } from '../objects/watch.ts';
-import type { Upstream } from './forward.ts';
+import { type Upstream, unreachable } from './forward.ts';
 
 export type ProxyWorld = Pick<WatchWorld, 'client' | 'random'>;
 
@@ -29,10 +30,22 @@ export async function proxyUpstream(world: ProxyWorld, path: string, signal: Abo
     : serviceBackend(world, key, wanted));
   // Only pods: a user who can write Endpoints must not reach other addresses through the gateway.
   if (!backend.pod) throw noEndpoints(name);
-  const to = await world.client.portForward(`${namespace}/${backend.pod}`, backend.port, { signal });
+  const to = await connectToPod(world, `${namespace}/${backend.pod}`, backend.port, signal);
   // As in Kubernetes, there is no authority to verify a pod's certificate with.
   const tls = scheme === 'https' ? { name, isUnverified: true } : undefined;
   return { target: { to, tls }, path: rest, prefix, headers: { 'x-forwarded-uri': path } };
+}
+
+/** The runtime can report a closed port before the stream has opened, or after. Both give the same error. */
+export function connectToPod(
+  { client }: ProxyWorld,
+  key: string,
+  port: number,
+  signal: AbortSignal,
+): Promise<RemoteConnection> {
+  return client
+    .portForward(key, port, { signal })
+    .catch((error) => Promise.reject(hasCode(error, 'INTERNAL') ? unreachable(error.message) : error));
 }
 
 export async function serviceBackend(

@@ -114,7 +114,9 @@ test('pods and Services are proxied', async () => {
       200_000,
     );
   }
-  expect((await run(`get --raw ${CORE}/pods/web:81/proxy/`)).stderr).toContain('connection refused');
+  expect((await run(`get --raw ${CORE}/pods/web:81/proxy/`)).stderr).toMatch(
+    /ServiceUnavailable.*connection refused/,
+  );
   expect((await run(`get --raw ${CORE}/services/web:81/proxy/`)).stderr).toContain('no service port 81');
 });
 
