@@ -15,8 +15,6 @@ import { hasCode } from '../../schemas/errors.ts';
 import { newerServer } from './newer-server.ts';
 import { MAIN, until } from './real-cluster.ts';
 
-type Buckets = ReturnType<typeof bucketsOf>;
-
 export const SHARDS = 64;
 const END_MS = 20_000;
 
@@ -38,8 +36,6 @@ export interface StreamState {
   /** The server that leads it. */
   readonly leader: NatsServer;
   readonly consumers: number;
-  /** Servers that have all of it, its leader among them. */
-  readonly current: number;
 }
 
 export interface ControlPlane {
@@ -51,8 +47,8 @@ export interface ControlPlane {
   readonly client: Client;
   readonly nats: NatsWorld;
   connect(name: string): Promise<NatsWorld>;
-  /** The stream of a bucket, by default that of objects; undefined while nobody answers for it. */
-  stream(bucket?: keyof Buckets): Promise<StreamState | undefined>;
+  /** The stream of objects; undefined while it has no leader. */
+  stream(): Promise<StreamState | undefined>;
   remove(): Promise<void>;
 }
 
@@ -109,8 +105,7 @@ export async function startControlPlane(options: ControlPlaneOptions = {}): Prom
     const world = await connect('spec');
     const client = clientOf({ ...world, cluster, requestTimeoutMs: 60_000 });
     closers.push(() => client.close());
-    const stream = (bucket: keyof Buckets = 'objects') =>
-      streamOf(world, bucketsOf(cluster)[bucket], servers);
+    const stream = () => streamOf(world, bucketsOf(cluster).objects, servers);
     return { directory, cluster, servers, hosts, nodes, client, nats: world, connect, stream, remove };
   } catch (error) {
     await remove();
@@ -134,10 +129,8 @@ async function streamOf(
     const { data } = await bus.request(subject, new Uint8Array(0), { timeoutMs: 1_000 });
     const { state, cluster: group } = JSON.parse(new TextDecoder().decode(data));
     if (!state || !group?.leader) return undefined;
-    const copies = (group.replicas ?? []) as { current?: boolean; offline?: boolean }[];
-    const current = 1 + copies.filter((copy) => copy.current && !copy.offline).length;
     const leader = servers[Number(group.leader.split('-').at(-1)) - 1]!;
-    return { leader, consumers: state.consumer_count, current };
+    return { leader, consumers: state.consumer_count };
   } catch (error) {
     if (hasCode(error, 'TIMEOUT', 'UNAVAILABLE')) return undefined;
     throw error;

@@ -13,6 +13,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { AWAY, heldBy, tellLate } from '../support/absences.ts';
 import { type ControlPlane, SHARDS, startControlPlane } from '../support/host-processes.ts';
 import { until } from '../support/real-cluster.ts';
+import { untilReplicated } from '../support/replicas.ts';
 
 const clock = systemClock();
 /** Only so that nothing hangs for ever. */
@@ -128,17 +129,6 @@ async function unfinished(): Promise<string[]> {
   return Promise.all(lines);
 }
 
-/** Only one is away at a time: the objects have all their copies again, and so have the buckets in memory. */
-async function wholeAgain(): Promise<void> {
-  for (const bucket of ['objects', 'leases', 'events'] as const) {
-    await until(
-      `three servers have all ${bucket}`,
-      async () => ((await plane.stream(bucket))?.current === 3 ? true : undefined),
-      HANG_MS,
-    );
-  }
-}
-
 /** As many watches as there are watchers, and none of those that are gone. */
 async function noConsumerLeft(): Promise<void> {
   // Each host watches the objects once; agents and clients do not.
@@ -209,7 +199,8 @@ test('each nats-server killed -9 in its turn', async () => {
   for (const server of plane.servers.servers) {
     await server.kill();
     await server.restart();
-    await wholeAgain();
+    // Objects, leases and Events. A restart during a catch-up can leave an in-memory stream without a leader.
+    await untilReplicated(plane.servers, 3, HANG_MS);
   }
   await work.stop();
   await settled(work);
