@@ -5,6 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Clock } from '../messaging/ports.ts';
 import { ownFile } from '../messaging/system/index.ts';
+import { isRunning } from '../messaging/system/process-state.ts';
 import { HAS_PROC, isTrackedAlive, trackedPids } from './nats-server/tracked-process.ts';
 
 /** `up`: the supervisor. `demo`: the mirror of the public registry. */
@@ -71,7 +72,7 @@ export function serverProcesses(nats: string): number[] {
     });
 }
 
-/** A zombie has no command line, and so does not count as alive. */
+/** Empty for a process that is exiting or gone. */
 export function commandLineOf(pid: number): string[] {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').slice(0, -1);
@@ -81,7 +82,7 @@ export function commandLineOf(pid: number): string[] {
 }
 
 export function isAlive(pid: number): boolean {
-  return HAS_PROC ? commandLineOf(pid).length > 0 : isTrackedAlive(pid);
+  return HAS_PROC ? isRunning(pid) : isTrackedAlive(pid);
 }
 
 export interface EndOptions {

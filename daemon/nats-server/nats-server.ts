@@ -26,7 +26,7 @@ import {
   writeConfiguration,
 } from './configuration.ts';
 import { storeKey } from './encryption.ts';
-import { eventually, freePort, greeting, isOurs, livingPid, send } from './process.ts';
+import { eventually, freePort, greeting, hasExited, livingPid, send } from './process.ts';
 import { spawnTracked } from './tracked-process.ts';
 import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
 
@@ -305,7 +305,7 @@ class PrivateServer implements NatsServer {
     const { child, isOver } = this.#life;
     // A child is over when its exit was announced: only then are its port and files free.
     if (child) return !isOver;
-    return this.pid > 1 && isOurs(this.pid, this.#paths, this.#program);
+    return this.pid > 1 && !hasExited(this.pid, this.#paths, this.#program);
   }
 
   async #end(signal: 'SIGTERM' | 'SIGKILL', withinMs: number): Promise<void> {

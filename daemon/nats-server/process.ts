@@ -1,8 +1,9 @@
 // One process of nats-server: whether it lives, whether it answers, and its end, all within bounds.
 import { randomInt } from 'node:crypto';
-import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { readFileSync, readlinkSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
 import type { Clock } from '../../messaging/ports.ts';
+import { isExiting } from '../../messaging/system/process-state.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Paths } from './configuration.ts';
 import { HAS_PROC, trackedPids } from './tracked-process.ts';
@@ -22,23 +23,21 @@ export function livingPid(paths: Paths, program: string): number | undefined {
 }
 
 /** A pid may have been given to another process since: the program and its arguments must be ours. */
-export function isOurs(pid: number, paths: Paths, program: string): boolean {
+function isOurs(pid: number, paths: Paths, program: string): boolean {
   if (!HAS_PROC) return trackedPids(paths.directory, 'nats-server').includes(pid);
   try {
     const executable = readlinkSync(`/proc/${pid}/exe`).replace(/ \(deleted\)$/, '');
     const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
     const isServer = executable === program || executable.endsWith('/nats-server');
-    return isServer && words.includes(paths.configuration) && !isZombie(pid);
+    return isServer && words.includes(paths.configuration);
   } catch {
     return false;
   }
 }
 
-/** Dead but not yet collected by its parent. While another of its threads still ends, its port is not free. */
-function isZombie(pid: number): boolean {
-  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-  const isDead = stat.slice(stat.lastIndexOf(')') + 2).startsWith('Z');
-  return isDead && readdirSync(`/proc/${pid}/task`).length <= 1;
+/** An exiting server has no command line, but its port is not free yet. */
+export function hasExited(pid: number, paths: Paths, program: string): boolean {
+  return !isOurs(pid, paths, program) && !isExiting(pid);
 }
 
 export interface Greeting {

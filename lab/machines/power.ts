@@ -12,6 +12,7 @@ import {
   withDescendants,
 } from '../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
+import { isRunning } from '../../messaging/system/process-state.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { namespacePath } from './tools.ts';
 
@@ -104,9 +105,11 @@ export async function powerOn(
 
 /** At once, with all that runs on it. Nothing happens when it is off. */
 export async function powerOff(directory: string, clock: Clock): Promise<void> {
+  // The kernel kills these when the init exits. The init itself can linger until a stopped nsenter reaps its child.
+  const [, ...descendants] = processesOf(directory);
   for (const pid of processesNaming(directory)) signalProcess(pid, 'SIGKILL');
-  // The kernel ends all processes of the namespace before its init is gone.
-  if (await holdsWithin(clock, GONE_WITHIN_MS, () => processesNaming(directory).length === 0)) return;
+  const isOff = () => processesNaming(directory).length === 0 && !descendants.some(isRunning);
+  if (await holdsWithin(clock, GONE_WITHIN_MS, isOff)) return;
   throw new TroupeError('SETUP', `the processes of ${directory} did not exit`);
 }
 

@@ -7,7 +7,7 @@ import { basename, join } from 'node:path';
 import {
   commandLine,
   holdsWithin,
-  signalProcess,
+  killAndWait,
   systemPath,
 } from '../../actors/node/drivers/runtime/processes.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -105,8 +105,7 @@ export async function startRelay(
 /** Its devices go with it. */
 export async function endRelay(plan: LabPlan, machine: string, clock: Clock): Promise<void> {
   const pids = relaysOf(plan, machine).map(({ pid }) => pid);
-  for (const pid of pids) signalProcess(pid, 'SIGKILL');
-  await holdsWithin(clock, GONE_WITHIN_MS, () => relaysOf(plan, machine).length === 0);
+  await killAndWait(pids, clock, GONE_WITHIN_MS);
 }
 
 /** What the relay of a machine does now; undefined when none runs. */

@@ -9,7 +9,7 @@ import { type ContainerdPaths, containerdPaths } from './containerd-config.ts';
 import { connectCri } from './cri.ts';
 import { unmountAll } from './mounts.ts';
 import type { Runtime } from './port.ts';
-import { holdsWithin, shimsOf, signalProcess, withDescendants } from './processes.ts';
+import { holdsWithin, killAndWait, shimsOf, withDescendants } from './processes.ts';
 
 /** How many pods are removed at the same time; more only wait for each other. */
 const REMOVALS_AT_ONCE = 4;
@@ -32,7 +32,7 @@ export async function removeContainerd(directory: string, options: RemovalOption
   const groups = await removePods(paths, options);
   const pid = await runningContainerd(paths);
   if (pid !== undefined) await endProcess(paths, pid, options.clock);
-  await killShims(paths, options.clock);
+  await killAndWait(withDescendants(shimsOf(paths.socket)), options.clock, GONE_WITHIN_MS);
   // Those of our own namespace; those of containerd's vanished with its last process.
   await unmountAll(paths.directory);
   if (options.cgroupRoot !== undefined) groups.push(options.cgroupRoot);
@@ -84,11 +84,6 @@ async function removePod(runtime: Runtime, id: string): Promise<string | undefin
   await runtime.stopPodSandbox(id);
   await runtime.removePodSandbox(id);
   return status?.cgroupParent;
-}
-
-async function killShims(paths: ContainerdPaths, clock: Clock): Promise<void> {
-  for (const pid of withDescendants(shimsOf(paths.socket))) signalProcess(pid, 'SIGKILL');
-  await holdsWithin(clock, GONE_WITHIN_MS, () => shimsOf(paths.socket).length === 0);
 }
 
 /** In any process's namespace: removing the folder would take the mount away there. */

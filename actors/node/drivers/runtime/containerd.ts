@@ -7,6 +7,7 @@ import { spawn } from 'node:child_process';
 import { chmod, mkdir, open, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
+import { isExiting } from '../../../../messaging/system/process-state.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import {
   type ContainerdPaths,
@@ -165,7 +166,7 @@ export async function runningContainerd(paths: ContainerdPaths): Promise<number 
 
 /** Ends a containerd of ours: asks, waits, kills. */
 export async function endProcess(paths: ContainerdPaths, pid: number, clock: Clock): Promise<void> {
-  const isGone = () => !isContainerd(pid, paths.config);
+  const isGone = () => hasExited(paths, pid);
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {
     if (isGone()) break;
     signalProcess(pid, signal);
@@ -174,12 +175,17 @@ export async function endProcess(paths: ContainerdPaths, pid: number, clock: Clo
   await rm(paths.pid, { force: true });
 }
 
+/** An exiting containerd has no command line, but still locks its database. */
+function hasExited(paths: ContainerdPaths, pid: number): boolean {
+  return !isContainerd(pid, paths.config) && !isExiting(pid);
+}
+
 function adopted(paths: ContainerdPaths, pid: number, clock: Clock): Containerd {
   const released = new AbortController();
   const exited = new Promise<void>((resolve) => {
     void (async () => {
       while (!released.signal.aborted) {
-        if (!isContainerd(pid, paths.config)) return resolve();
+        if (hasExited(paths, pid)) return resolve();
         await clock.sleep(WATCH_MS, released.signal);
       }
     })();

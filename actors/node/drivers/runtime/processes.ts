@@ -4,6 +4,7 @@ import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { access, constants } from 'node:fs/promises';
 import path from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
+import { isRunning } from '../../../../messaging/system/process-state.ts';
 
 /** The kernel's flag of a socket that accepts connections. */
 const LISTENS = '00010000';
@@ -102,6 +103,12 @@ export async function holdsWithin(
     await clock.sleep(20);
   }
   return true;
+}
+
+/** Kills the processes and waits until they have released their resources; false after `withinMs`. */
+export function killAndWait(pids: readonly number[], clock: Clock, withinMs: number): Promise<boolean> {
+  for (const pid of pids) signalProcess(pid, 'SIGKILL');
+  return holdsWithin(clock, withinMs, () => !pids.some(isRunning));
 }
 
 /** The process that listens on a Unix socket of this machine; undefined when it cannot be told. */
