@@ -16,16 +16,34 @@ export function isExiting(pid: number): boolean {
 }
 
 function stateOf(pid: number): 'running' | 'exiting' | 'exited' {
-  let stat: string;
+  const stat = statOf(pid);
+  if (!stat) return 'exited';
+  // The main thread can be a zombie while other threads are still closing files.
+  if (stat.state === 'Z' || stat.state === 'X') return stat.threads > 1 ? 'exiting' : 'exited';
+  return stat.flags & EXITING ? 'exiting' : 'running';
+}
+
+export interface ProcessStat {
+  readonly state: string;
+  readonly parent: number;
+  readonly flags: number;
+  readonly threads: number;
+  /** Clock ticks since boot. Distinguishes processes that had the same pid. */
+  readonly startedAt: string;
+}
+
+/** Reads /proc/PID/stat; undefined if there is no such process. */
+export function statOf(pid: number): ProcessStat | undefined {
+  let text: string;
   try {
-    stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
+    text = readFileSync(`/proc/${pid}/stat`, 'utf8');
   } catch {
-    return 'exited';
+    return undefined;
   }
   // The program name can contain spaces and parentheses, so fields are counted from its end.
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  const [state, flags, threads] = [fields[0], Number(fields[6]), Number(fields[17])];
-  // The main thread can be a zombie while other threads are still closing files.
-  if (state === 'Z' || state === 'X') return threads > 1 ? 'exiting' : 'exited';
-  return flags & EXITING ? 'exiting' : 'running';
+  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
+  const [state, startedAt] = [fields[0], fields[19]];
+  if (!state || startedAt === undefined) return undefined;
+  const [parent, flags, threads] = [Number(fields[1]), Number(fields[6]), Number(fields[17])];
+  return { state, parent, flags, threads, startedAt };
 }

@@ -7,6 +7,7 @@ import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { sharedEnding } from '../../../../messaging/ending.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
+import { statOf } from '../../../../messaging/system/process-state.ts';
 import { CGROUP_ROOT } from './cgroups.ts';
 import type { Process } from './port.ts';
 import { commandLine, holdsWithin, signalProcess, withDescendants } from './processes.ts';
@@ -172,22 +173,6 @@ function markOf(pid: number): ProcessMark | undefined {
 function lives({ pid, startedAt }: ProcessMark): boolean {
   const stat = statOf(pid);
   return stat?.startedAt === startedAt && stat.state !== 'Z';
-}
-
-interface Stat {
-  readonly state: string;
-  readonly parent: number;
-  readonly startedAt: string;
-}
-
-/** The name in brackets may hold anything, so that the fields are counted from its end. */
-function statOf(pid: number): Stat | undefined {
-  const text = read(`/proc/${pid}/stat`);
-  const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
-  const [state, parent] = fields;
-  const startedAt = fields[19];
-  if (!state || parent === undefined || startedAt === undefined) return undefined;
-  return { state, parent: Number(parent), startedAt };
 }
 
 function read(file: string): string {

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { access, constants } from 'node:fs/promises';
 import path from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
-import { isRunning } from '../../../../messaging/system/process-state.ts';
+import { isRunning, statOf } from '../../../../messaging/system/process-state.ts';
 
 /** The kernel's flag of a socket that accepts connections. */
 const LISTENS = '00010000';
@@ -69,7 +69,7 @@ export function shimTask(pid: number): string | undefined {
 export function withDescendants(roots: readonly number[]): number[] {
   const children = new Map<number, number[]>();
   for (const pid of allProcesses()) {
-    const parent = parentOf(pid);
+    const parent = statOf(pid)?.parent;
     if (parent !== undefined) children.set(parent, [...(children.get(parent) ?? []), pid]);
   }
   const found = new Set<number>();
@@ -141,14 +141,4 @@ function allProcesses(): number[] {
   return readdirSync('/proc')
     .filter((name) => /^\d+$/.test(name))
     .map(Number);
-}
-
-function parentOf(pid: number): number | undefined {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // The name in parentheses may hold anything, so the fields are counted after its end: state, then parent.
-    return Number(stat.slice(stat.lastIndexOf(')') + 2).split(' ')[1]);
-  } catch {
-    return undefined;
-  }
 }
