@@ -4,12 +4,10 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { connect } from './dial.ts';
 import { Link, type Outage } from './link.ts';
 import { addressesOf, authenticate, type NatsOptions } from './options.ts';
+import { reconnectPolicy } from './reconnect.ts';
 import { CREDENTIAL_NAMES, checkNatsSettings } from './settings.ts';
 import { connectFailure } from './wire.ts';
 
-/** The first attempt comes quickly; later ones at a quarter of the time already lost, up to the longest. */
-const RECONNECT_MIN_MS = 50;
-const RECONNECT_MAX_MS = 2_000;
 /** A server that does not answer two of these in a row is taken for dead. */
 const PING_INTERVAL_MS = 5_000;
 const CONNECT_TIMEOUT_MS = 5_000;
@@ -21,11 +19,6 @@ export async function openLink(options: NatsOptions): Promise<Link> {
   if (options.connection) return borrow(options.connection, options);
   const servers = addressesOf(options);
   const outage: Outage = { since: undefined };
-  const reconnectDelayMs = () => {
-    const lostMs = outage.since === undefined ? 0 : options.clock.monotonic() - outage.since;
-    const base = Math.min(RECONNECT_MAX_MS, Math.max(RECONNECT_MIN_MS, lostMs / 4));
-    return Math.round(base * (0.75 + options.random.next() / 2));
-  };
   const secure = authenticate(options);
   try {
     const connection = await connectOnce({
@@ -33,15 +26,12 @@ export async function openLink(options: NatsOptions): Promise<Link> {
       name: options.name,
       ...secure,
       timeout: options.connectTimeoutMs ?? (servers.length > 1 ? CONNECT_ONE_OF_MS : CONNECT_TIMEOUT_MS),
-      // The one longest left alone, so that one just lost comes last.
-      reconnectToServer: (pool) =>
-        pool.reduce((best, one) => (one.lastConnect < best.lastConnect ? one : best), pool[0]!),
+      ...reconnectPolicy(options, outage),
       pingInterval: PING_INTERVAL_MS,
       maxPingOut: 2,
       maxReconnectAttempts: -1,
       // Credentials may be put right on the server while we wait.
       ignoreAuthErrorAbort: true,
-      reconnectDelayHandler: reconnectDelayMs,
       noAsyncTraces: true,
     });
     return new Link(connection, { ...options, inboxPrefix: secure.inboxPrefix }, outage, servers.length);
