@@ -1,5 +1,5 @@
 // The settings of a bucket and the refusal of a write, the same in both worlds.
-import { TroupeError } from '../schemas/errors.ts';
+import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { BucketOptions, Entry } from './ports.ts';
 
 /** Values a bucket keeps per key unless told otherwise; also the most that the KV specification allows. */
@@ -52,4 +52,17 @@ export function staleRevision(bucket: string, key: string, expected: number, rev
   const has = revision === undefined ? 'another revision' : `revision ${revision}`;
   const details = { bucket, key, expected, ...(revision === undefined ? {} : { revision }) };
   return new TroupeError('STALE_REVISION', `${key}: expected revision ${expected}, has ${has}`, { details });
+}
+
+/** A write that was rejected for lack of space and not stored. `advice` names the limit and how to free space. */
+export function storeFull(advice: string, cause?: unknown): TroupeError {
+  return new TroupeError('UNAVAILABLE', `the store is full: ${advice}`, {
+    details: { storeFull: true },
+    cause,
+  });
+}
+
+/** True for {@link storeFull}, also after it has crossed the bus. An immediate retry cannot succeed. */
+export function isStoreFull(error: unknown): boolean {
+  return hasCode(error, 'UNAVAILABLE') && error.details.storeFull === true;
 }

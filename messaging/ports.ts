@@ -93,9 +93,9 @@ export interface ServiceDescription {
 }
 
 /**
- * The message bus. Delivery is at most once, and ordered only per sender and subject. Errors: `UNAVAILABLE` (no
- * responders or no connection: not delivered), `TIMEOUT` (possibly delivered), `TOO_LARGE` (over
- * {@link Bus.maxPayloadBytes}).
+ * The message bus. Delivery is at most once, and ordered only per sender and subject. The bus never resends. Errors:
+ * `TIMEOUT` (possibly delivered, also later). All others prove that the message was not and will not be delivered:
+ * `UNAVAILABLE` (no responders or no connection), `FORBIDDEN`, `TOO_LARGE` (over {@link Bus.maxPayloadBytes}).
  */
 export interface Bus {
   readonly maxPayloadBytes: number;
@@ -192,8 +192,8 @@ export interface BucketUsage {
 
 /**
  * A key-value bucket with one revision over all keys. Reads come from the leader.
- * Write errors: `STALE_REVISION` (certainly not written), `UNSURE` (perhaps written: reading tells), `UNAVAILABLE`
- * (certainly not written), `TOO_LARGE`.
+ * Write errors: `UNSURE` (stored at most once, possibly later). All others prove that the write was not and will not
+ * be stored: `STALE_REVISION`, `UNAVAILABLE` (see also `isStoreFull`), `TOO_LARGE`, `FORBIDDEN`, `NOT_FOUND`.
  */
 export interface Bucket {
   readonly name: string;

@@ -1,20 +1,19 @@
 // The Bucket port over a JetStream stream. Writes are plain publishes to the key's subject with the expected
 // revision in a header; reads go to the stream's leader, never to a follower, so that a read sees every write
 // acknowledged before it.
-import { TroupeError } from '../../schemas/errors.ts';
-import { canTrim, NEVER, staleRevision } from '../buckets.ts';
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { canTrim, isStoreFull, NEVER, staleRevision } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
-import { decode } from '../envelope.ts';
 import { toToken } from '../identity.ts';
 import type { Bucket, BucketUsage, Entry, Headers, WatchEvent, WatchOptions } from '../ports.ts';
 import type { Elections } from './elections.ts';
 import type { Link } from './link.ts';
 import { isLeaderless, patiently, READ_MS } from './patience.ts';
-import { type ApiError, isRefused, REFUSAL, Refused, refusalToError } from './refusals.ts';
-import type { NoReply } from './reply-mux.ts';
+import { isRefused, REFUSAL, type Refused, refusalToError } from './refusals.ts';
 import { entryOf, type StreamApi, type StreamInfo } from './stream-api.ts';
 import { usageOf } from './usage.ts';
 import { watchStream } from './watch.ts';
+import { revisionIn, unacknowledged } from './write-outcome.ts';
 
 const EXPECTED = 'Nats-Expected-Last-Subject-Sequence';
 const DELETION: Headers = { 'KV-Operation': 'DEL' };
@@ -120,7 +119,7 @@ export class NatsBucket implements Bucket {
   async delete(key: string, expected: number, user?: string): Promise<number> {
     checkKey(key);
     if (expected === 0) {
-      const newest = await this.get(key);
+      const newest = await this.get(key).catch(notSent);
       if (newest?.operation === 'put') throw staleRevision(this.name, key, 0, newest.revision);
       return this.delete(key, newest?.revision ?? NEVER, user);
     }
@@ -144,7 +143,7 @@ export class NatsBucket implements Bucket {
 
   /** The key has a revision although none was expected: that is fine when it is a deletion. */
   async #updateDeleted(key: string, value: Uint8Array): Promise<number> {
-    const newest = await this.get(key);
+    const newest = await this.get(key).catch(notSent);
     if (newest?.operation === 'put') throw staleRevision(this.name, key, 0, newest.revision);
     try {
       return await this.#write(key, value, expecting(newest?.revision ?? NEVER));
@@ -153,26 +152,29 @@ export class NatsBucket implements Bucket {
     }
   }
 
-  /** Throws {@link Refused}, or a TroupeError. */
+  /** Sends the write again only after proof that it was not stored. Throws {@link Refused}, or a TroupeError. */
   async #write(key: string, value: Uint8Array, headers: Headers | undefined): Promise<number> {
     const { link, elections, stream, writeTimeoutMs } = this.#input;
     checkSize(value, headers, link.maxPayloadBytes, key);
     const subject = this.#prefix + key;
     const ask = () => link.ask(subject, value, headers, writeTimeoutMs);
-    const write = async () => acknowledged(await elections.attend(stream, ask));
+    const what = { key, stream, mayBeReplicated: link.mayBeReplicated };
+    const write = async () => revisionIn((await elections.attend(stream, ask)).data, what);
     try {
       return await write();
     } catch (why) {
-      if (why !== 'nobody') throw writeFailure(why, key, writeTimeoutMs);
+      if (why !== 'nobody') throw unacknowledged(why, key, writeTimeoutMs);
     }
     // No stream listens: it is without a leader, JetStream is away, or the bucket is.
+    const canResend = (why: unknown) =>
+      why === 'nobody' || (hasCode(why, 'UNAVAILABLE') && !isStoreFull(why));
     try {
-      return await patiently(link, READ_MS, isLeaderless, async () => {
-        await this.#input.revive();
+      return await patiently(link, READ_MS, canResend, async () => {
+        await this.#input.revive().catch(notSent);
         return write();
       });
     } catch (why) {
-      throw writeFailure(why, key, writeTimeoutMs);
+      throw unacknowledged(why, key, writeTimeoutMs);
     }
   }
 
@@ -210,22 +212,7 @@ function expecting(revision: number): Headers {
   return { [EXPECTED]: String(revision === NEVER ? 0 : revision) };
 }
 
-function acknowledged(message: { readonly data: Uint8Array }): number {
-  const answer = decode(message.data) as { seq?: number; error?: ApiError };
-  if (answer.error) throw new Refused(answer.error);
-  return answer.seq!;
-}
-
-function writeFailure(why: unknown, key: string, timeoutMs: number): unknown {
-  switch (why as NoReply) {
-    case 'nobody':
-      return new TroupeError('UNAVAILABLE', `${key}: JetStream is not responding`);
-    case 'timeout':
-      return new TroupeError('UNSURE', `${key}: the write was not acknowledged within ${timeoutMs} ms`);
-    case 'disconnected':
-    case 'closed':
-      return new TroupeError('UNSURE', `${key}: the connection was lost before the write was acknowledged`);
-    default:
-      return why;
-  }
+/** A read that times out before the write is sent leaves no doubt about the write. */
+function notSent(error: unknown): never {
+  throw hasCode(error, 'TIMEOUT') ? new TroupeError('UNAVAILABLE', error.message, { cause: error }) : error;
 }

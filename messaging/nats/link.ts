@@ -261,7 +261,7 @@ export class Link {
     const { operation, subject } = error as PermissionViolationError;
     if (operation === 'publish') {
       const denial = forbidden('publish', subject, this.credential && limitedHint(subject, this.credential));
-      this.#mux.fail(subject, denial);
+      this.#mux.deny(subject, denial);
       for (const listener of [...this.#denialListeners]) listener(subject, denial);
     }
     this.trace.log('warn', 'NATS reports an error', { error: error.message });
@@ -295,6 +295,8 @@ function requestFailure(subject: string, why: unknown, timeoutMs: number): unkno
       return new TroupeError('TIMEOUT', `${subject}: no response within ${Math.round(timeoutMs)} ms`);
     case 'disconnected':
       return new TroupeError('TIMEOUT', 'the connection was lost before the response arrived');
+    case 'denied':
+      return new TroupeError('TIMEOUT', 'NATS closed the inbox before the response arrived');
     case 'closed':
       return new TroupeError('TIMEOUT', 'the bus was closed before the response arrived');
     default:

@@ -9,18 +9,18 @@ import { secretToken } from './secret-token.ts';
 import { forbidden, statusOf, toWire } from './wire.ts';
 
 /** Why no reply came. `nobody`: certainly not delivered. All others: perhaps delivered. */
-export type NoReply = 'nobody' | 'timeout' | 'disconnected' | 'closed';
+export type NoReply = 'nobody' | 'timeout' | 'disconnected' | 'closed' | 'denied';
 
 interface Waiting {
   readonly subject: string;
   readonly headers: Headers | undefined;
   readonly resolve: (message: Msg) => void;
-  readonly reject: (why: NoReply | TroupeError) => void;
+  readonly reject: (why: unknown) => void;
 }
 
 /** A time-out comes at most so much late. */
 const TICK_MS = 20;
-const INBOX_HINT = '. Set an allowed inbox prefix. The request itself may have been delivered.';
+const INBOX_HINT = '. Set an allowed inbox prefix.';
 
 export class ReplyMux {
   readonly #connection: NatsConnection;
@@ -28,6 +28,10 @@ export class ReplyMux {
   readonly #prefix: string;
   /** Undefined after the server denied it. The next request subscribes again, since permissions can change. */
   #subscription: Subscription | undefined;
+  /** True once the server has accepted the subscription. Until then, a request could be applied without a reply. */
+  #isAccepted = false;
+  /** Requests that wait for that, by ID. */
+  readonly #unsent = new Map<string, Uint8Array>();
   readonly #waiting = new Map<string, Waiting>();
   /** Requests by the tick in which their time is over. */
   readonly #wheel = new Map<number, string[]>();
@@ -38,18 +42,35 @@ export class ReplyMux {
     this.#connection = connection;
     this.#clock = clock;
     this.#prefix = `${inbox}.`;
-    this.#subscription = this.#subscribe();
+    this.#subscribe();
   }
 
-  #subscribe(): Subscription {
+  #subscribe(): void {
     const subject = `${this.#prefix}*`;
-    return this.#connection.subscribe(subject, {
+    const subscription = this.#connection.subscribe(subject, {
       callback: (error, message) => {
         if (!error) return this.#replied(message);
         this.#subscription = undefined;
-        this.failAll(forbidden('subscribe', subject, INBOX_HINT));
+        this.#isAccepted = false;
+        for (const id of this.#unsent.keys()) this.#reject(id, forbidden('subscribe', subject, INBOX_HINT));
+        this.failAll('denied');
       },
     });
+    this.#subscription = subscription;
+    // The server reports a denial before it answers the ping.
+    this.#connection.flush().then(
+      () => {
+        if (this.#subscription !== subscription) return;
+        this.#isAccepted = true;
+        for (const [id, data] of this.#unsent) this.#send(id, data);
+      },
+      () => {
+        if (this.#subscription !== subscription) return;
+        this.#subscription = undefined;
+        subscription.unsubscribe();
+        this.failAll('disconnected');
+      },
+    );
   }
 
   get size(): number {
@@ -62,31 +83,36 @@ export class ReplyMux {
     return new Promise((resolve, reject) => {
       this.#waiting.set(id, { subject, headers, resolve, reject });
       this.#arm(id, timeoutMs);
-      const reply = this.#prefix + id;
+      if (this.#isAccepted) return this.#send(id, data);
+      this.#unsent.set(id, data);
       try {
-        this.#subscription ??= this.#subscribe();
-        this.#connection.publish(subject, data, headers ? { reply, headers: toWire(headers) } : { reply });
+        if (!this.#subscription) this.#subscribe();
       } catch (error) {
-        this.#waiting.delete(id);
-        reject(error);
+        this.#reject(id, error);
       }
     });
   }
 
-  /** All that are under way fail. */
-  failAll(why: NoReply | TroupeError): void {
-    const waiting = [...this.#waiting.values()];
-    this.#waiting.clear();
-    for (const one of waiting) one.reject(why);
+  #send(id: string, data: Uint8Array): void {
+    const { subject, headers } = this.#waiting.get(id)!;
+    const reply = this.#prefix + id;
+    this.#unsent.delete(id);
+    try {
+      this.#connection.publish(subject, data, headers ? { reply, headers: toWire(headers) } : { reply });
+    } catch (error) {
+      this.#reject(id, error);
+    }
   }
 
-  /** Those under way to this subject fail. */
-  fail(subject: string, why: NoReply | TroupeError): void {
-    for (const [id, one] of this.#waiting) {
-      if (one.subject !== subject) continue;
-      this.#waiting.delete(id);
-      one.reject(why);
-    }
+  /** Fails every request in flight. */
+  failAll(why: NoReply): void {
+    for (const id of [...this.#waiting.keys()]) this.#reject(id, why);
+  }
+
+  /** Fails the newest request to this subject. Older ones may have been delivered before the permission was revoked. */
+  deny(subject: string, denial: TroupeError): void {
+    const [id] = [...this.#waiting].findLast(([, one]) => one.subject === subject) ?? [];
+    if (id !== undefined) this.#reject(id, denial);
   }
 
   close(): void {
@@ -125,16 +151,17 @@ export class ReplyMux {
       const due = this.#wheel.get(this.#tick);
       if (!due) continue;
       this.#wheel.delete(this.#tick);
-      for (const id of due) this.#expire(id);
+      for (const id of due) this.#reject(id, 'timeout');
     }
     if (this.#waiting.size === 0) this.#wheel.clear();
     else this.#wheelTimer ??= this.#clock.after(TICK_MS, () => this.#turn());
   }
 
-  #expire(id: string): void {
+  #reject(id: string, why: unknown): void {
     const one = this.#waiting.get(id);
     if (!one) return;
     this.#waiting.delete(id);
-    one.reject('timeout');
+    this.#unsent.delete(id);
+    one.reject(why);
   }
 }

@@ -1,0 +1,63 @@
+// Interprets JetStream's reply to a write. An error is UNSURE unless the reply proves that the write was not stored.
+import { TroupeError } from '../../schemas/errors.ts';
+import { storeFull } from '../buckets.ts';
+import { decode } from '../envelope.ts';
+import { type ApiError, REFUSAL, Refused } from './refusals.ts';
+import type { NoReply } from './reply-mux.ts';
+
+export interface Write {
+  readonly key: string;
+  readonly stream: string;
+  readonly mayBeReplicated: boolean;
+}
+
+/** Returns the new revision. Throws {@link Refused} or a TroupeError. */
+export function revisionIn(reply: Uint8Array, write: Write): number {
+  const { seq, error } = parse(reply);
+  if (error) throw rejection(error, write);
+  if (typeof seq === 'number') return seq;
+  throw new TroupeError('UNSURE', `${write.key}: the reply to the write is not a JetStream acknowledgement`);
+}
+
+/** Converts a {@link NoReply}; returns any other error unchanged. */
+export function unacknowledged(why: unknown, key: string, timeoutMs: number): unknown {
+  switch (why as NoReply) {
+    case 'nobody':
+      return new TroupeError('UNAVAILABLE', `${key}: JetStream is not responding`);
+    case 'timeout':
+      return new TroupeError('UNSURE', `${key}: the write was not acknowledged within ${timeoutMs} ms`);
+    case 'disconnected':
+    case 'closed':
+      return new TroupeError('UNSURE', `${key}: the connection was lost before the write was acknowledged`);
+    case 'denied':
+      return new TroupeError('UNSURE', `${key}: NATS closed the inbox before the write was acknowledged`);
+    default:
+      return why;
+  }
+}
+
+function parse(reply: Uint8Array): { seq?: unknown; error?: ApiError } {
+  try {
+    return (decode(reply) as object | undefined) ?? {};
+  } catch {
+    return {};
+  }
+}
+
+function rejection(error: ApiError, { key, stream, mayBeReplicated }: Write): Error {
+  const cause = new Refused(error);
+  const full = (remedy: string) => storeFull(`${cause.message}. Delete objects, or ${remedy}`, cause);
+  const code = error.err_code;
+  if (code === REFUSAL.storeFailed && /^maximum (bytes|messages)/.test(cause.message))
+    return full(`raise the limit with "nats stream edit ${stream}"`);
+  if (code === REFUSAL.accountResourcesExceeded) return full('raise the JetStream quota of the NATS account');
+  // Older servers check their own limit again after a write is replicated, when the other replicas may store it.
+  if (code === REFUSAL.serverResourcesExceeded && !mayBeReplicated)
+    return full('raise max_file_store and max_memory_store of nats-server');
+  if (error.code === 429) return new TroupeError('UNAVAILABLE', `${key}: ${cause.message}`, { cause });
+  if (error.code >= 400 && error.code < 500) return cause;
+  // An I/O error or a change of leader can be reported after the write reached a file or another replica.
+  return new TroupeError('UNSURE', `${key}: the outcome of the write is unknown: ${cause.message}`, {
+    cause,
+  });
+}

@@ -1,0 +1,158 @@
+// The NATS adapter against a scripted server, for replies and timings that a real server does not produce on demand.
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
+import { createInterface } from 'node:readline';
+import { isStoreFull } from '../../../messaging/buckets.ts';
+import { connectNats, type NatsWorld } from '../../../messaging/nats/index.ts';
+import { reconnectPolicy } from '../../../messaging/nats/reconnect.ts';
+import { silentTrace, systemClock, systemRandom } from '../../../messaging/system/index.ts';
+import { Arrivals, codeOf, text, untilStatus } from '../../conformance/worlds.ts';
+
+const NO_RESPONDERS = 'no responders';
+const SILENCE = 'silence';
+type Reply = object | string;
+const STREAM = { config: { max_msgs_per_subject: 64, storage: 'file', max_age: 0, num_replicas: 1 } };
+
+let server: Server;
+let socket: Socket;
+let nats: NatsWorld;
+/** The subjects of the messages that the server received. */
+let received: Arrivals<string>;
+/** Replies by subject, each used once. */
+let script: Record<string, Reply[]>;
+let deniesInbox: boolean;
+let inbox: string;
+
+const deny = (what: string, subject: string) =>
+  socket.write(`-ERR 'Permissions Violation for ${what} to "${subject}"'\r\n`);
+
+function serve(accepted: Socket): void {
+  socket = accepted.on('error', () => {});
+  const info = { server_id: 'S', version: '2.11.0', max_payload: 1_048_576, headers: true, cluster: 'c' };
+  socket.write(`INFO ${JSON.stringify(info)}\r\n`);
+  let sid = '';
+  createInterface({ input: socket })
+    .on('error', () => {})
+    .on('line', (line) => {
+      const [verb, subject = '', third = ''] = line.split(' ');
+      if (verb === 'PING') socket.write('PONG\r\n');
+      if (verb === 'SUB') [inbox, sid] = [subject, third];
+      if (verb === 'SUB' && deniesInbox) deny('Subscription', subject);
+      if (verb !== 'PUB' && verb !== 'HPUB') return;
+      received.add(subject);
+      const reply = script[subject]?.shift() ?? (subject.includes('STREAM.INFO') ? STREAM : SILENCE);
+      const body = typeof reply === 'string' ? reply : JSON.stringify(reply);
+      if (reply === NO_RESPONDERS) socket.write(`HMSG ${third} ${sid} 16 16\r\nNATS/1.0 503\r\n\r\n\r\n`);
+      else if (reply !== SILENCE) socket.write(`MSG ${third} ${sid} ${body.length}\r\n${body}\r\n`);
+    });
+}
+
+async function open(): Promise<void> {
+  const servers = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace };
+  nats = await connectNats({ servers, name: 'spec', writeTimeoutMs: 30_000, ...ports });
+}
+
+beforeEach(async () => {
+  [received, script, deniesInbox] = [new Arrivals(), {}, false];
+  server = createServer(serve).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+});
+
+afterEach(async () => {
+  jest.restoreAllMocks();
+  await nats.close();
+  server.close();
+});
+
+const refusal = (code: number, err_code: number | undefined, description: string) => ({
+  error: { code, err_code, description },
+});
+const sent = (subject: string) => received.all.filter((one) => one === subject).length;
+const request = () => nats.bus.request('work', text(''), { timeoutMs: 30_000 });
+
+describe.each([
+  ['the first copy', []],
+  ['a copy sent after "no responders"', [NO_RESPONDERS]],
+])('the reply to %s of a write', (_name, before) => {
+  test.each<[string, string, Reply]>([
+    ['a wrong revision', 'STALE_REVISION', refusal(400, 10071, 'wrong last sequence: 7')],
+    ['a size limit', 'TOO_LARGE', refusal(400, 10054, 'message size exceeds maximum allowed')],
+    ['a full bucket', 'full', refusal(503, 10077, 'maximum bytes exceeded')],
+    ['a full account', 'full', refusal(400, 10002, 'resource limits exceeded for account')],
+    ['an I/O error', 'UNSURE', refusal(503, 10077, 'write 1.blk: no space left on device')],
+    ['a full replica', 'UNSURE', refusal(503, 10023, 'insufficient resources')],
+    ['a replica out of sequence', 'UNSURE', refusal(503, 10063, 'expected stream sequence does not match')],
+    ['a lost leader', 'UNSURE', refusal(503, 10008, 'JetStream system temporarily unavailable')],
+    ['a Raft error', 'UNSURE', refusal(503, undefined, 'raft: not leader')],
+    ['text', 'UNSURE', 'hello'],
+  ])('with %s is %s, and the write is not sent again', async (_what, expected, reply) => {
+    await open();
+    const bucket = await nats.store.bucket('b');
+    script['$KV.b.k'] = [...before, reply, refusal(400, 10071, 'wrong last sequence: 2')];
+    const error = await bucket.update('k', text('v'), 1).catch((caught) => caught);
+    expect([isStoreFull(error) ? 'full' : error.code, sent('$KV.b.k')]).toEqual([
+      expected,
+      before.length + 1,
+    ]);
+  });
+});
+
+test('a request is not sent while its inbox is denied, and is sent once it is allowed', async () => {
+  deniesInbox = true;
+  await open();
+  expect([await codeOf(request()), await codeOf(request())]).toEqual(['FORBIDDEN', 'FORBIDDEN']);
+  deniesInbox = false;
+  script.work = [{}];
+  await request();
+  expect(sent('work')).toBe(1);
+});
+
+test('an inbox that is denied later leaves the calls in flight with an unknown outcome', async () => {
+  await open();
+  const bucket = await nats.store.bucket('b');
+  const codes = [codeOf(request()), codeOf(bucket.delete('k', 1))];
+  await received.until((all) => all.includes('$KV.b.k'));
+  deny('Subscription', inbox);
+  expect(await Promise.all(codes)).toEqual(['TIMEOUT', 'UNSURE']);
+});
+
+test('a denied request does not fail an earlier one that was delivered', async () => {
+  await open();
+  const [earlier, later] = [codeOf(request()), codeOf(request())];
+  await received.count(2);
+  deny('Publish', 'work');
+  expect(await later).toBe('FORBIDDEN');
+  socket.destroy();
+  expect(await earlier).toBe('TIMEOUT');
+});
+
+test('the client reconnects after the system clock steps back by a day', async () => {
+  const { now } = Date;
+  const ahead = jest.spyOn(Date, 'now').mockImplementation(() => now() + 86_400_000);
+  await open();
+  ahead.mockRestore();
+  socket.destroy();
+  await untilStatus(nats.bus, 'disconnected');
+  await untilStatus(nats.bus, 'connected');
+  script.work = [{}];
+  expect(await codeOf(request())).toBe('none');
+});
+
+test('reconnection tries each server in turn and then waits', () => {
+  let nowMs = 0;
+  const clock = { ...systemClock(), monotonic: () => nowMs };
+  const policy = reconnectPolicy({ clock, random: systemRandom() }, { since: 0 });
+  const pool = ['a', 'b', 'c'].map((listen) => ({ listen })) as never;
+  const attempt = () => {
+    nowMs += 1;
+    return [policy.reconnectToServer!(pool, null), policy.reconnectDelayHandler!() > 0];
+  };
+  expect([attempt(), attempt(), attempt()]).toEqual([
+    [{ listen: 'a' }, false],
+    [{ listen: 'b' }, false],
+    [{ listen: 'c' }, true],
+  ]);
+  nowMs += 100;
+  expect(policy.reconnectDelayHandler!()).toBeLessThan(0);
+});
