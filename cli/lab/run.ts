@@ -1,5 +1,6 @@
 // `troupe lab run`: runs one seed of a scenario on the lab that is up, or on a temporary one.
 import { timeLabel } from '../../dashboard/timeline/axis.ts';
+import { definitionsFor } from '../../lab/engine/request-outcomes.ts';
 import type { RunResult } from '../../lab/engine/result.ts';
 import { foundLab } from '../../lab/machines/founding.ts';
 import { needsRoot, raiseLab, readLab } from '../../lab/machines/lab.ts';
@@ -54,7 +55,8 @@ async function runInLab(
   checkMachineSupport(scenario);
   const seed = firstSeed(flags);
   const images = imagesOf(flags);
-  const { definitions, invariants } = moduleLoader(flags.module ?? [])();
+  const { definitions: given, invariants } = moduleLoader(flags.module ?? [])();
+  const definitions = [...given, ...definitionsFor(scenario)];
   const topology = {
     ...flags,
     nodes: `${scenario.cluster.nodes.length}`,

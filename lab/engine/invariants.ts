@@ -12,8 +12,8 @@ import type { ClusterState, StateFilter } from './state.ts';
 
 type Problems = Check['problems'];
 
-/** Returns a check for one run. */
-export function builtInCheck(spec: InvariantSpec, objects: ObjectIndex): Check {
+/** Returns a check for one run, or undefined for an invariant that judges a history instead of states. */
+export function builtInCheck(spec: InvariantSpec, objects: ObjectIndex): Check | undefined {
   const check = (problems: Problems, limitMs = 0, mode: Check['mode'] = 'always'): Check => ({
     id: spec.id,
     name: spec.name ?? spec.type,
@@ -30,6 +30,8 @@ export function builtInCheck(spec: InvariantSpec, objects: ObjectIndex): Check {
       return check(budgetsKept(objects));
     case 'single-writer':
       return check(singleWriter(objects));
+    case 'request-outcomes':
+      return undefined;
     case 'converges':
       return check((state) => [convergenceProblem(state, objects) ?? []].flat(), spec.withinMs, 'eventually');
   }

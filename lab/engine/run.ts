@@ -13,6 +13,7 @@ import { checkReferences } from './input-errors.ts';
 import { builtInCheck } from './invariants.ts';
 import { Monitor } from './monitor.ts';
 import { planOf } from './plan.ts';
+import { withRequestOutcomes } from './request-outcomes.ts';
 import type { RunResult, Seed, Violation } from './result.ts';
 import { Scheduler } from './scheduler.ts';
 import { ClusterState } from './state.ts';
@@ -61,7 +62,9 @@ export async function runScenario(world: LabWorld, options: RunOptions): Promise
   const problem = await settle(world, setupMs, signal);
   signal?.throwIfAborted();
   checkReferences(scenario, world.objects, kinds);
-  const outcome = problem ? failedSetup(problem, setupMs) : await runFaults(world, options, kinds);
+  const outcome = problem
+    ? failedSetup(problem, setupMs)
+    : await withRequestOutcomes(world, options, () => runFaults(world, options, kinds));
   for (const { service, spans } of outcome.timeline.services) {
     if (!spans.some(({ available }) => available)) warnings.push(`Service ${service} was never available`);
   }
@@ -128,7 +131,7 @@ async function runFaults(world: LabWorld, options: RunOptions, kinds: KindTable)
   onPhase?.('faults');
   const monitor = new Monitor({
     world,
-    checks: [...scenario.invariants.map((spec) => builtInCheck(spec, objects)), ...invariants],
+    checks: [...scenario.invariants.flatMap((spec) => builtInCheck(spec, objects) ?? []), ...invariants],
     state: () => new ClusterState(world, kinds, elapsedMs()),
     onViolation: (found) => {
       violation = found;

@@ -45,6 +45,8 @@ export interface LabWorld {
   readonly prefersBusyNodes?: boolean;
   /** Kept current by the world, for all kinds. */
   readonly objects: ObjectIndex;
+  /** A client with a connection of its own. */
+  newClient?(name: string): Client;
   containers(): readonly RunningContainer[];
   /** Whether the Service `namespace/name` can serve a request. */
   isAvailable(service: string): boolean;

@@ -83,6 +83,10 @@ export const INVARIANT_FIELDS: Readonly<Record<InvariantSpec['type'], Fields>> =
   },
   'disruption-budgets': {},
   'single-writer': {},
+  'request-outcomes': {
+    callers: optional(integer(1, 1_000), 10),
+    intervalMs: optional(positiveDuration, '10s'),
+  },
   converges: { withinMs: optional(positiveDuration, '10m') },
 };
 

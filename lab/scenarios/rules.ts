@@ -2,7 +2,8 @@
 import type { Findings } from '../../schemas/findings.ts';
 import { flattenSteps, type Scenario, type Step } from './scenario.ts';
 
-export function checkScenario({ cluster, images, steps, durationMs }: Scenario, findings: Findings): void {
+export function checkScenario(scenario: Scenario, findings: Findings): void {
+  const { cluster, images, steps, invariants, durationMs } = scenario;
   const nodes = cluster.nodes.map(({ name }) => name);
   const hosts = Array.from({ length: cluster.hosts }, (_, index) => `h${index + 1}`);
   for (const [index, name] of nodes.entries()) {
@@ -14,6 +15,8 @@ export function checkScenario({ cluster, images, steps, durationMs }: Scenario, 
     if (crashPercent === undefined || crashAfterMs !== undefined) continue;
     findings.required(`spec.images[${index}].crashAfter`, 'crashPercent needs it');
   }
+  const [, second] = invariants.filter(({ type }) => type === 'request-outcomes');
+  if (second) findings.duplicate(`${second.id}.type`, second.type);
   for (const step of steps) earliestEnd(step, 0, durationMs, findings);
   for (const step of flattenSteps(steps)) {
     if (!('target' in step)) continue;

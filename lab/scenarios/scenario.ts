@@ -156,6 +156,7 @@ export type InvariantSpec =
     >
   | Check<'disruption-budgets'>
   | Check<'single-writer'>
+  | Check<'request-outcomes', { readonly callers: number; readonly intervalMs: number }>
   /** `withinMs` counts from the end of the fault phase. */
   | Check<'converges', { readonly withinMs: number }>;
 

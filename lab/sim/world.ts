@@ -9,6 +9,7 @@ import { subjectsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { bytesOf, cpuMillis } from '../../schemas/quantity.ts';
 import { hasCondition } from '../engine/objects.ts';
+import { definitionsFor } from '../engine/request-outcomes.ts';
 import type { Seed } from '../engine/result.ts';
 import type { Injection, LabWorld, RunningContainer, WorldFault } from '../engine/world.ts';
 import type { NodeLayout, Scenario } from '../scenarios/scenario.ts';
@@ -40,7 +41,9 @@ export class SimWorld extends SimCluster implements LabWorld {
   readonly warnings = new Set<string>();
   #client: Client | undefined;
 
-  constructor({ cluster, images }: Scenario, seed: Seed, definitions: readonly ActorDefinition[] = []) {
+  constructor(scenario: Scenario, seed: Seed, given: readonly ActorDefinition[] = []) {
+    const { cluster, images } = scenario;
+    const definitions = [...given, ...definitionsFor(scenario)];
     super({ seed, shards: SHARDS, keepsEvents: true, definitions: [...DEFINITIONS, ...definitions] });
     this.addRule(LATENCY);
     this.runtimes = new SimContainers(this.objects, images, this.random.fork('containers'));

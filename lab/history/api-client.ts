@@ -1,0 +1,53 @@
+// The workload's access to a cluster, and its implementation on the library.
+import type { Client, WatchEvent } from '../../messaging/client/index.ts';
+import type { ActorId } from '../../messaging/identity.ts';
+import type { KubeObject } from '../../schemas/object.ts';
+import type { PatchVerb, Verb } from './history.ts';
+
+/** Selects the objects of the workload. */
+export const LABEL = 'lab.troupe.dev/history';
+
+export const PATCH_TYPES: Readonly<Record<PatchVerb, string>> = {
+  'merge-patch': 'application/merge-patch+json',
+  'json-patch': 'application/json-patch+json',
+  'strategic-patch': 'application/strategic-merge-patch+json',
+};
+
+/** Both methods throw a `TroupeError` for every error status, and `TIMEOUT` if there was no reply. */
+export interface ApiClient {
+  readonly name: string;
+  /** HTTPS has no route for the events of users' kinds. */
+  readonly sendsEvents: boolean;
+  /** Resolves to the body of the reply. A list selects by {@link LABEL}. */
+  request(verb: Verb, id: ActorId, body?: object): Promise<unknown>;
+  /** The changes to objects with {@link LABEL} after a revision. It may end at any time. */
+  watch(id: ActorId, resourceVersion: string, signal: AbortSignal): AsyncIterable<WatchEvent>;
+}
+
+export function libraryClient(name: string, client: Client): ApiClient {
+  const { door } = client;
+  return {
+    name,
+    sendsEvents: true,
+    async request(verb, id, body) {
+      const path = `${id.namespace}/${id.name}`;
+      switch (verb) {
+        case 'list':
+          return (await door.list(id, { labelSelector: LABEL })).list;
+        case 'replace':
+          return client.replace(body as KubeObject);
+        case 'delete':
+          return client.delete(id.plural, path);
+        case 'merge-patch':
+          return client.patch(id.plural, path, body!);
+        case 'json-patch':
+        case 'strategic-patch':
+          return (await door.patch(id, { patch: body, type: PATCH_TYPES[verb] })).value;
+        default:
+          return (await door.ask(verb, id, { body })).value;
+      }
+    },
+    watch: (id, resourceVersion, signal) =>
+      door.changes(id, { labelSelector: LABEL, resourceVersion, signal }),
+  };
+}

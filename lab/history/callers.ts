@@ -1,0 +1,72 @@
+// What the callers do in one round. Each sequence turns a late or repeated request into a visible change.
+import type { Random } from '../../messaging/ports.ts';
+import type { ApiClient } from './api-client.ts';
+import { COUNTERS } from './counter-machine.ts';
+import type { Operation, Verb } from './history.ts';
+import type { Recorder, RequestOptions, Target } from './recorder.ts';
+
+/** One object of each kind that all callers write at once. */
+export const HOT_KEYS: readonly Target[] = ['configmaps', 'secrets', COUNTERS].map((plural) => ({
+  plural,
+  name: 'hot',
+}));
+
+/** Only one caller writes it, so a precondition that it makes true stays true until its next round. */
+export const GATE: Target = { plural: 'configmaps', name: 'gate' };
+
+export class Callers {
+  readonly #recorder: Recorder;
+  readonly #clients: readonly ApiClient[];
+  readonly #random: Random;
+
+  constructor(recorder: Recorder, clients: readonly ApiClient[], random: Random) {
+    this.#recorder = recorder;
+    this.#clients = clients;
+    this.#random = random;
+  }
+
+  /** An event for a counter; otherwise a patch of any type or a compare-and-set. */
+  async write(target: Target): Promise<void> {
+    const isCounter = target.plural === COUNTERS;
+    const verb = this.#pick<Verb>(
+      isCounter ? ['send', 'ask'] : ['merge-patch', 'json-patch', 'strategic-patch', 'replace'],
+    );
+    if (verb !== 'replace') return void (await this.#request(verb, target));
+    const [base] = (await this.#request('get', target)).objects;
+    if (base) await this.#request(verb, target, { base });
+  }
+
+  /** Reads while the callers write, and right after a write of its own, mostly through another client. */
+  async read(target: Target): Promise<void> {
+    await this.write(target);
+    await Promise.all([this.#request('get', target), this.#request('list', { ...target, name: '' })]);
+  }
+
+  /** A late copy of a delete would remove the next object, and one of a refused create would bring a name back. */
+  async recreate(name: string): Promise<void> {
+    const target = { plural: 'configmaps', name };
+    const verbs = this.#pick<Verb[]>([
+      ['delete', 'create'],
+      ['delete', 'create'],
+      ['create', 'delete'],
+    ]);
+    for (const verb of ['get', ...verbs, 'get'] as const) await this.#request(verb, target);
+  }
+
+  /** A JSON patch fails its test, and the next write makes the test pass. A late copy would now be applied. */
+  async refuse(): Promise<void> {
+    const id = this.#recorder.nextId();
+    await this.#request('json-patch', GATE, { ifWriter: id });
+    await this.#request('merge-patch', GATE, { id });
+  }
+
+  #request(verb: Verb, target: Target, options?: RequestOptions): Promise<Operation> {
+    const isEvent = verb === 'send' || verb === 'ask';
+    const client = this.#pick(this.#clients.filter(({ sendsEvents }) => sendsEvents || !isEvent));
+    return this.#recorder.request(client, verb, target, options);
+  }
+
+  #pick<T>(choices: readonly T[]): T {
+    return choices[this.#random.below(choices.length)]!;
+  }
+}

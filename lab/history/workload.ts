@@ -1,0 +1,153 @@
+// Runs callers and watchers against a cluster while something else injects faults, and returns their history.
+import { sharedEnding } from '../../messaging/ending.ts';
+import type { Clock, Random } from '../../messaging/ports.ts';
+import { TroupeError } from '../../schemas/errors.ts';
+import type { ApiClient } from './api-client.ts';
+import { Callers, GATE, HOT_KEYS } from './callers.ts';
+import { COUNTERS } from './counter-machine.ts';
+import { type History, hasSucceeded, keyOf, type Operation, type Watch } from './history.ts';
+import { positionOf, Recorder, type Target } from './recorder.ts';
+
+/** The cluster has this long for each step before the faults and after them. */
+const PATIENCE_MS = 120_000;
+const RETRY_MS = 500;
+/** A watch is resumed after at most this long, so that it also meets hosts that have just recovered. */
+const WATCH_MS = 30_000;
+/** Two callers share a name, and one has its own. */
+const RECREATED = ['shared', 'shared', 'private'];
+
+export interface WorkloadOptions {
+  /** At least one must send events. */
+  readonly clients: readonly ApiClient[];
+  /** It must exist. A host must run the kind from `defineCounter`. */
+  readonly namespace: string;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** How many callers write one hot key at once. */
+  readonly callers: number;
+  /** The mean time between two rounds. */
+  readonly intervalMs: number;
+}
+
+export class Workload {
+  readonly #options: WorkloadOptions;
+  readonly #recorder: Recorder;
+  readonly #callers: Callers;
+  readonly #calling = sharedEnding();
+  readonly #watching = sharedEnding();
+  /** What each busy caller is doing. It skips rounds until it is done. */
+  readonly #busy = new Map<string, Promise<void>>();
+  readonly #errors: unknown[] = [];
+
+  constructor(options: WorkloadOptions) {
+    this.#options = options;
+    this.#recorder = new Recorder(options.clock, options.namespace);
+    this.#callers = new Callers(this.#recorder, options.clients, options.random);
+  }
+
+  /** Creates the objects, and starts the watchers and callers. Errors: `UNAVAILABLE`. */
+  async start(): Promise<void> {
+    const { clients } = this.#options;
+    for (const target of [...HOT_KEYS, GATE]) {
+      const create = () => this.#recorder.request(clients[0]!, 'create', target);
+      const last = await this.#repeat(create, (one) => hasSucceeded(one) || one.status === 409);
+      if (!hasSucceeded(last) && last.status !== 409)
+        throw new TroupeError('UNAVAILABLE', `cannot create ${keyOf(target)}: ${last.message}`);
+    }
+    for (const client of clients) {
+      for (const { plural } of HOT_KEYS) void this.#guard(this.#watch(client, plural));
+    }
+    void this.#guard(this.#runRounds());
+  }
+
+  /** Call it after the faults are healed. Every client writes and lists once more, and the watches catch up. */
+  async finish(): Promise<History> {
+    const { clients, clock, intervalMs } = this.#options;
+    this.#calling.abort();
+    await Promise.all(this.#busy.values());
+    // Time for late copies of the last requests.
+    await clock.sleep(intervalMs, this.#watching.signal);
+    await Promise.all(HOT_KEYS.map((target) => this.#audit(target, clients)));
+    this.stop();
+    if (this.#errors.length > 0) throw this.#errors[0];
+    return this.#recorder;
+  }
+
+  stop(): void {
+    this.#calling.abort();
+    this.#watching.abort();
+  }
+
+  async #runRounds(): Promise<void> {
+    const { clock, random, callers, intervalMs } = this.#options;
+    const { signal } = this.#calling;
+    for (let round = random.below(HOT_KEYS.length); ; round += 1) {
+      await clock.sleep(intervalMs * (0.5 + random.next()), signal);
+      if (signal.aborted) return;
+      const hot = HOT_KEYS[round % HOT_KEYS.length]!;
+      this.#call(`reader of ${hot.plural}`, () => this.#callers.read(hot));
+      for (let index = 0; index < callers; index += 1)
+        this.#call(`writer ${index} of ${hot.plural}`, () => this.#callers.write(hot));
+      for (const [index, name] of RECREATED.entries())
+        this.#call(`creator ${index}`, () => this.#callers.recreate(name));
+      this.#call('refused', () => this.#callers.refuse());
+    }
+  }
+
+  #call(caller: string, work: () => Promise<void>): void {
+    if (this.#busy.has(caller)) return;
+    const done = this.#guard(work()).then(() => void this.#busy.delete(caller));
+    this.#busy.set(caller, done);
+  }
+
+  async #watch(client: ApiClient, plural: string): Promise<void> {
+    const { clock, random } = this.#options;
+    const { signal } = this.#watching;
+    let watch: Watch | undefined;
+    while (!signal.aborted) {
+      if (!watch || watch.isExpired) {
+        const list = await this.#recorder.request(client, 'list', { plural, name: '' });
+        watch = hasSucceeded(list) && !signal.aborted ? this.#recorder.newWatch(list) : undefined;
+      }
+      if (watch) {
+        const connection = new AbortController();
+        void clock.sleep(WATCH_MS * random.next(), signal).then(() => connection.abort());
+        await this.#recorder.follow(client, watch, connection.signal);
+      }
+      await clock.sleep(RETRY_MS * random.next(), signal);
+    }
+  }
+
+  async #audit(target: Target, clients: readonly ApiClient[]): Promise<void> {
+    const { plural } = target;
+    const verb = plural === COUNTERS ? 'ask' : 'merge-patch';
+    const final = (client: ApiClient, ...request: [Operation['verb'], Target]) =>
+      this.#repeat(() => this.#recorder.request(client, ...request, { isFinal: true }), hasSucceeded);
+    let revision = 0;
+    for (const client of clients) {
+      if (client.sendsEvents || verb !== 'ask')
+        revision = (await final(client, verb, target)).objects[0]?.revision ?? revision;
+      await final(client, 'list', { plural, name: '' });
+    }
+    const isBehind = (watch: Watch): boolean =>
+      watch.list.plural === plural && !watch.isExpired && positionOf(watch) < revision;
+    await this.#repeat(
+      async () => this.#recorder.watches.some(isBehind),
+      (isWaiting) => !isWaiting,
+    );
+  }
+
+  /** Resolves to the last result, whether or not it was good. */
+  async #repeat<T>(attempt: () => Promise<T>, isGood: (result: T) => boolean): Promise<T> {
+    const { clock } = this.#options;
+    const { signal } = this.#watching;
+    for (const deadline = clock.monotonic() + PATIENCE_MS; ; await clock.sleep(RETRY_MS, signal)) {
+      const result = await attempt();
+      if (isGood(result) || signal.aborted || clock.monotonic() > deadline) return result;
+    }
+  }
+
+  #guard(work: Promise<void>): Promise<void> {
+    return work.catch((error: unknown) => void this.#errors.push(error));
+  }
+}
