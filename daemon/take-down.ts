@@ -3,6 +3,7 @@
 import { rm } from 'node:fs/promises';
 import { relative } from 'node:path';
 import { persistentVolumes, realNodePaths, removeRealNode } from '../actors/node/agent/real-removal.ts';
+import { checkVolumesUnmounted } from '../actors/node/drivers/storage/real.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { removeContext } from './context.ts';
 import { type Plan, placeOf, readPlan, usesExternalServer } from './place.ts';
@@ -64,7 +65,9 @@ export async function takeDown(options: TakeDownOptions): Promise<boolean> {
   // A cluster that was taken down before may have left its volumes.
   const hasVolumes = persistentVolumes(place.node).length > 0;
   if (!existed && (keepVolumes || !hasVolumes)) return false;
-  const volumes = relative(place.directory, realNodePaths(place.node).persistent);
+  const { persistent } = realNodePaths(place.node);
+  if (!keepVolumes) await checkVolumesUnmounted(persistent);
+  const volumes = relative(place.directory, persistent);
   await removeStateFiles(place.directory, readPlan(place), keepVolumes && hasVolumes ? [volumes] : []);
   return true;
 }

@@ -39,6 +39,7 @@ export const Provision = t.intersection(
       volumeMode,
     }),
     t.partial({
+      claim: meta(t.type({ name: t.string, namespace: t.string }), 'The claim that requests the volume.'),
       mountOptions: t.array(t.string),
       from: meta(ContentSource, 'The source of the initial data; empty when absent.'),
       secrets,

@@ -138,10 +138,12 @@ describe.each(selectSides(Object.keys(sides)))('storage: %s', (name) => {
           await storage.stage(volume);
           await storage.publish(volume, path, { isReadOnly: false });
         }
+        expect(await storage.isPublished(path)).toBe(true);
         const file = join(volumes.absolute(path), 'file');
         expect(await side.read(file)).toBe(text);
         await side.write(file, 'kept');
         for (let twice = 0; twice < 2; twice += 1) await storage.unpublish(volume, path);
+        expect(await storage.isPublished(path)).toBe(false);
         expect(await side.read(file)).toBeUndefined();
         expect(await volumes.list('claims')).toEqual([]);
         for (let twice = 0; twice < 2; twice += 1) await storage.unstage(volume);

@@ -5,7 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { mount, unmount } from '../../actors/node/drivers/runtime/mounts.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { LOOP, type MachineVolume, type Storage } from '../../actors/node/drivers/storage/port.ts';
+import {
+  LOCAL_PATH,
+  LOOP,
+  type MachineVolume,
+  type Storage,
+} from '../../actors/node/drivers/storage/port.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
 import type { Volumes } from '../../actors/node/drivers/volumes/port.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
@@ -111,4 +116,27 @@ test('where a file system cannot reserve room, what was promised is counted', as
   await made('first');
   expect(await takenBytes('first')).toBeLessThan(16 * MIB);
   await expect(made('second')).rejects.toThrow(/^the disk has \d+ bytes free, but 67108864 were requested$/);
+});
+
+test('a volume that contains a mount is not deleted', async () => {
+  const volume = { name: 'first', provisioner: LOCAL_PATH };
+  await storage.provision({
+    ...volume,
+    parameters: {},
+    sizeBytes: MIB,
+    accessModes: [],
+    volumeMode: 'Filesystem',
+  });
+  const point = join(directory, 'local-path/first/mounted');
+  await mkdir(point);
+  await mount('-t', 'tmpfs', 'tmpfs', point);
+  try {
+    await writeFile(join(point, 'file'), 'kept');
+    await expect(storage.unprovision({ ...volume, source: {} })).rejects.toThrow(`${point} is still mounted`);
+    expect(await readFile(join(point, 'file'), 'utf8')).toBe('kept');
+  } finally {
+    await unmount(point);
+  }
+  await storage.unprovision({ ...volume, source: {} });
+  await expect(stat(point)).rejects.toThrow('ENOENT');
 });

@@ -2,6 +2,7 @@
 // containerd that dies is started again beside its living containers. It ends nothing that runs unless it is
 // told to drain, so that the next agent adopts it all; what takes a node off the machine is real-removal.ts.
 
+import { realpathSync } from 'node:fs';
 import { sharedEnding } from '../../../messaging/ending.ts';
 import type { Clock, World } from '../../../messaging/ports.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
@@ -293,6 +294,7 @@ async function keptContainerd(options: RealNodeOptions, signal: AbortSignal): Pr
     startContainerd({
       directory: paths.containerd,
       cniConfDir: cniConfDir(paths.cni),
+      volumesDirectory: realpathSync(paths.volumes),
       registryMirrors,
       clock,
       log,

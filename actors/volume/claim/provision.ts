@@ -93,7 +93,8 @@ async function orderFor(
   secretMembers(parameters, object);
   const secrets = await secretsFor(provisionerSecret(parameters, object), scope);
   const asked = { name: volumeNameFor(object), provisioner, parameters, sizeBytes, accessModes, volumeMode };
-  return { ...asked, ...(mountOptions && { mountOptions }), ...(from && { from }), ...secrets };
+  const claim = { name: object.metadata.name, namespace: object.metadata.namespace ?? 'default' };
+  return { ...asked, claim, ...(mountOptions && { mountOptions }), ...(from && { from }), ...secrets };
 }
 
 function tell({ storageClass }: Order, error: unknown, scope: EffectScope): void {

@@ -91,7 +91,7 @@ export class PodVolumes {
     return this.preparing;
   }
 
-  /** A new ephemeral container mounts a volume that no other container did. */
+  /** Sets up the volumes again before the next container starts. */
   invalidate(): void {
     this.isPrepared = false;
   }
@@ -110,8 +110,12 @@ export class PodVolumes {
 
   /** Throws a ConfigProblem for what cannot be mounted. */
   async mountsOf(place: MountPlace): Promise<Mount[]> {
-    await this.prepare();
     const { node } = this.options;
+    // A volume may have been unmounted since the last container started.
+    for (const volume of mountedVolumes(this.pod).filter(isAttached)) {
+      if (!(await node.storage.machine.isPublished(claimPath(this.uid, volume)))) this.invalidate();
+    }
+    await this.prepare();
     const { container, attempt, env } = place;
     const mounts = await volumeMounts(node.volumes, { pod: this.pod, container, env });
     const run = { uid: this.uid, container: container.name, attempt };

@@ -58,7 +58,7 @@ async function removePods(paths: ContainerdPaths, { clock, log }: RemovalOptions
   try {
     if ((await runningContainerd(paths)) === undefined) {
       if (!(await exists(paths.config)) || !(await exists(paths.root))) return groups;
-      (await launchContainerd(paths, clock, log)).release();
+      (await launchContainerd(paths, { clock, log })).release();
     }
     const runtime = connectCri({ socket: paths.socket, clock });
     try {

@@ -1,6 +1,6 @@
 // Starts, finds again and stops a private containerd for one node. It has its own root, state and socket, and a mount
 // namespace of its own, so that nothing it mounts is seen on the machine and everything vanishes with its last
-// process; what the machine mounts in shared places, such as the pods' volumes, is seen in it. It outlives the agent:
+// process. Only the pods' volume directory propagates mounts in both directions. It outlives the agent:
 // an agent that comes back adopts it, and a containerd that died is started again in the mount namespace its living
 // shims hold, so that containers go on with the same processes. It never touches the machine's own containerd.
 import { spawn } from 'node:child_process';
@@ -17,6 +17,7 @@ import {
   mirrorConfig,
 } from './containerd-config.ts';
 import { connectCri } from './cri.ts';
+import { sharedMounts } from './mounts.ts';
 import { selectOciRuntimes } from './oci-runtimes.ts';
 import {
   findContainerd,
@@ -41,12 +42,17 @@ const LARGEST_LOG_BYTES = 16 * 1024 * 1024;
 const CNI_BIN_DIRS = ['/usr/lib/cni', '/opt/cni/bin', '/usr/libexec/cni'];
 
 /**
- * Runs as the first program in the new mount namespace. $1 is containerd, $2 its configuration.
+ * Runs as the first program in the new mount namespace. $1 is containerd, $2 its configuration, and the rest are the
+ * mounts that must not propagate back to the machine. `--make-rslave /` would include the volume directory, and a
+ * slave cannot become a peer again. A mount may have disappeared since it was listed.
  * `rshared`: bidirectional propagation works inside. crun refuses a version 1 machine on which the version 2 tree is
  * mounted too. Shims put their sockets below /run/containerd whatever they are told, so that gets a file system of
  * its own; the folder may vanish between the two steps, hence the second try.
  */
 const ENTER_SCRIPT = `set -e
+program=$1 config=$2
+shift 2
+for point; do mount --no-canonicalize --make-slave "$point" || ! mountpoint -q "$point" || exit 1; done
 mount --make-rshared /
 if mountpoint -q /sys/fs/cgroup/unified; then umount /sys/fs/cgroup/unified; fi
 mkdir -p /run/containerd
@@ -54,7 +60,7 @@ mount -t tmpfs -o mode=0711 tmpfs /run/containerd || {
   mkdir -p /run/containerd
   mount -t tmpfs -o mode=0711 tmpfs /run/containerd
 }
-exec "$1" -c "$2"
+exec "$program" -c "$config"
 `;
 
 export interface ContainerdOptions {
@@ -62,6 +68,8 @@ export interface ContainerdOptions {
   readonly directory: string;
   /** Where the agent writes the CNI configuration. */
   readonly cniConfDir: string;
+  /** A shared mount, by its real path, below which mounts made by containers propagate to the machine. */
+  readonly volumesDirectory?: string;
   /** Registry name, such as `docker.io` or `_default` for all, to the mirror's URL. */
   readonly registryMirrors?: Readonly<Record<string, string>>;
   /** Default: `registry.k8s.io/pause:3.6`. */
@@ -105,20 +113,20 @@ export async function startContainerd(options: ContainerdOptions): Promise<Conta
     await endProcess(paths, running, options.clock);
   }
   await writeConfig(paths, options);
-  return launchContainerd(paths, options.clock, options.log);
+  return launchContainerd(paths, options);
 }
 
 /** Starts it with the configuration that lies in its directory; the caller knows that it does not run. */
 export async function launchContainerd(
   paths: ContainerdPaths,
-  clock: Clock,
-  log?: (line: string) => void,
+  { clock, log, volumesDirectory }: Pick<ContainerdOptions, 'clock' | 'log' | 'volumesDirectory'>,
 ): Promise<Containerd> {
   const program = await requiredProgram('containerd', 'containerd');
   const shim = shimsOf(paths.socket)[0];
+  const unshare = ['unshare', '-m', '--propagation', 'unchanged', 'sh', '-c', ENTER_SCRIPT, 'sh'];
   const argv =
     shim === undefined
-      ? ['unshare', '-m', '--propagation', 'slave', 'sh', '-c', ENTER_SCRIPT, 'sh', program, paths.config]
+      ? [...unshare, program, paths.config, ...(await sharedMounts(volumesDirectory))]
       : ['nsenter', '-t', String(shim), '-m', program, '-c', paths.config];
   await rm(paths.socket, { force: true });
   await rotate(paths.log);

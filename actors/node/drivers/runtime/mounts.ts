@@ -1,6 +1,6 @@
 // Mounts of this machine: what is mounted below a directory, mounting, unmounting. Talks to mount(8) and umount(8)
 // with lists of arguments, and believes only the kernel's table.
-import { readFile } from 'node:fs/promises';
+import { readFile, realpath, rm } from 'node:fs/promises';
 import { runProgram } from './programs.ts';
 
 /** Mount points at or below the directory, outermost first, as a process sees them. */
@@ -9,8 +9,22 @@ export async function mountsBelow(directory: string, pid: number | 'self' = 'sel
   return table
     .split('\n')
     .map((line) => unescaped(line.split(' ')[4] ?? ''))
-    .filter((point) => point === directory || point.startsWith(`${directory}/`));
+    .filter((point) => isWithin(directory, point));
 }
+
+/** Mount points with shared propagation, other than those at or below `except`. */
+export async function sharedMounts(except?: string): Promise<string[]> {
+  const table = await readFile('/proc/self/mountinfo', 'utf8');
+  const points = table
+    .split('\n')
+    .map((line) => line.split(' - ')[0]!.split(' '))
+    .filter((fields) => fields.slice(6).some((tag) => tag.startsWith('shared:')))
+    .map((fields) => unescaped(fields[4]!));
+  return [...new Set(points)].filter((point) => except === undefined || !isWithin(except, point));
+}
+
+const isWithin = (directory: string, point: string): boolean =>
+  point === directory || point.startsWith(`${directory}/`);
 
 export async function isMounted(point: string): Promise<boolean> {
   return (await mountsBelow(point)).includes(point);
@@ -42,6 +56,18 @@ export async function unmountAll(directory: string): Promise<void> {
   for (const point of points.reverse()) await runProgram('umount', ['--lazy', '--no-canonicalize', point]);
   const [left] = await mountsBelow(directory);
   if (left !== undefined) throw new Error(`${left} cannot be unmounted`);
+}
+
+/** Throws if anything is mounted at or below the path, because deleting it would delete the mounted data. */
+export async function checkUnmounted(path: string): Promise<void> {
+  const [point] = await mountsBelow(await realpath(path).catch(() => path));
+  if (point !== undefined) throw new Error(`cannot delete ${path}: ${point} is still mounted`);
+}
+
+/** Deletes a file or a directory tree that contains no mount. */
+export async function removeUnmounted(path: string): Promise<void> {
+  await checkUnmounted(path);
+  await rm(path, { recursive: true, force: true });
 }
 
 /** The kernel writes blanks and backslashes in paths as octal numbers. */

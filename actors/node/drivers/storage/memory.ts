@@ -96,6 +96,10 @@ export class MemoryStorage implements Storage {
     this.tree.mount(this.volumes.absolute(path), place);
   }
 
+  async isPublished(path: string): Promise<boolean> {
+    return this.tree.mountPoints().includes(this.volumes.absolute(path));
+  }
+
   async usedBytes({ isBlock }: MachineVolume, path: string): Promise<number | undefined> {
     return isBlock ? undefined : this.volumes.usageBytes(path);
   }

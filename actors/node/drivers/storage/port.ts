@@ -82,6 +82,8 @@ export interface Storage {
   stage(volume: MachineVolume): Promise<void>;
   /** Gives a volume that is staged to a pod. */
   publish(volume: MachineVolume, path: string, use: VolumeUse): Promise<void>;
+  /** False if a container would get a directory on the node's disk at this path instead of a volume. */
+  isPublished(path: string): Promise<boolean>;
   /** How much a volume holds that is published there; undefined when nobody can say, as of a device. */
   usedBytes(volume: MachineVolume, path: string): Promise<number | undefined>;
   unpublish(volume: MachineVolume, path: string): Promise<void>;

@@ -1,7 +1,7 @@
 // The Storage port on this machine. What it makes lies below a directory of its own, which nobody empties unasked;
 // what is mounted lies among the machine's volumes, where the container runtime sees it and the next agent finds it.
 import { existsSync, readdirSync } from 'node:fs';
-import { chmod, mkdir, rename, rm, rmdir } from 'node:fs/promises';
+import { chmod, mkdir, realpath, rename, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Clock, Trace } from '../../../../messaging/ports.ts';
 import type {
@@ -15,7 +15,7 @@ import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../../volu
 import type { References } from '../../agent/references/port.ts';
 import { checkOrder, fileSystemOf, unknownProvisioner } from '../../agent/storage/rules.ts';
 import { checkPath } from '../files/paths.ts';
-import { isMounted } from '../runtime/mounts.ts';
+import { checkUnmounted, isMounted, removeUnmounted } from '../runtime/mounts.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { VolumeProblem, type Volumes } from '../volumes/port.ts';
 import { CsiDrivers } from './csi/drivers.ts';
@@ -64,6 +64,12 @@ export function madeVolumes(directory: string): string[] {
     return existsSync(at) ? readdirSync(at) : [];
   };
   return FOLDERS.flatMap(names).filter((name) => !name.startsWith('.'));
+}
+
+/** Throws if something is mounted inside a volume that was provisioned in this directory. */
+export async function checkVolumesUnmounted(directory: string): Promise<void> {
+  const folder = join(directory, 'local-path');
+  for (const name of existsSync(folder) ? readdirSync(folder) : []) await checkUnmounted(join(folder, name));
 }
 
 class RealStorage implements Storage {
@@ -137,13 +143,14 @@ class RealStorage implements Storage {
     if (this.isOfDriver(order)) return this.csi.unprovision(order);
     const path = this.pathOf(order);
     if (order.provisioner === LOOP) await forgetImage(path);
+    await checkUnmounted(path);
     // From here on it is not found any more, however long its removal takes.
     const gone = join(dirname(path), `.gone-${order.name}`);
     await rename(path, gone).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOENT' && error.code !== 'ENOTEMPTY') throw error;
     });
-    await rm(gone, { recursive: true, force: true });
-    await rm(path, { recursive: true, force: true });
+    await removeUnmounted(gone);
+    await removeUnmounted(path);
   }
 
   async expand(order: Expand, usedAt?: string): Promise<ExpandAnswer> {
@@ -186,8 +193,24 @@ class RealStorage implements Storage {
   async publish(volume: MachineVolume, path: string, use: VolumeUse): Promise<void> {
     const target = this.volumes.mountPoint(path);
     await this.kindOf(volume).publish(volume, { ...this.placeOf(volume), target }, use);
+    const { csi } = volume.source;
+    if (csi && !(await this.isPublished(path))) {
+      throw new VolumeProblem(
+        `CSI driver ${csi.driver} reported success, but nothing is mounted at ${target}: ` +
+          "a driver in a pod must mount the node's volumes directory with mountPropagation: Bidirectional",
+      );
+    }
     if (use.group === undefined || use.isReadOnly || !takesGroup(volume)) return;
     await shareWith(use.group, target, use.isGroupKept === true);
+  }
+
+  async isPublished(path: string): Promise<boolean> {
+    const target = this.volumes.absolute(path);
+    // The mount table comes first, because any access to an unreachable network volume blocks.
+    if (await isMounted(target)) return true;
+    // A CSI driver can also create a device node, or a symlink to its own mount.
+    const resolved = await realpath(target).catch(() => undefined);
+    return resolved !== undefined && ((await isMounted(resolved)) || (await stat(resolved)).isBlockDevice());
   }
 
   async usedBytes(volume: MachineVolume, path: string): Promise<number | undefined> {

@@ -1,5 +1,5 @@
-// The Volumes port on a directory of the machine. The directory is mounted on itself and shared, so that what the agent
-// mounts in it is seen by a container runtime in a mount namespace of its own, and lives on when the agent dies.
+// The Volumes port on a directory of the machine. The directory is mounted on itself and shared, so that the agent and
+// a container runtime in another mount namespace see each other's mounts in it, and the mounts outlive the agent.
 // Below `memory` lies one file system in memory for what must never be on a disk.
 import { constants } from 'node:fs';
 import {

@@ -82,6 +82,20 @@ test('a pod that has a volume at two places gives it back once, when it has neit
   await set.agent.stop({ leavePods: true });
 });
 
+test('a volume that was unmounted is mounted again before a container restarts', async () => {
+  const set = await scene();
+  set.runs.main = { exitAfterMs: 30_000 };
+  const { run, clock, volumes, read, write } = set;
+  await bound(set);
+  await run(user('web'));
+  write('main', '/data/file', 'kept');
+  volumes.tree.unmount(volumes.absolute('claims/uid-web/d'));
+  expect(read('main', '/data/file')).toBeUndefined();
+  await clock.advance(35_000);
+  expect(read('main', '/data/file')).toBe('kept');
+  await set.agent.stop({ leavePods: true });
+});
+
 test('who is refused by the volume waits, and says why', async () => {
   const set = await scene();
   const { run, host, clock, noted, volumes } = set;
@@ -138,6 +152,7 @@ test("an NFS export is the pod's own: no object is asked for it", async () => {
     storage[step] = async ({ name, source }: MachineVolume) =>
       void done.push(`${step} ${name} ${source.nfs?.server}`);
   }
+  storage.isPublished = async () => done.length === 2;
   const second = await start({ storage });
   await clock.until(second.ready);
   const pod = aPod('web', mounted('d', '/data'), {

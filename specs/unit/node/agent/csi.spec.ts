@@ -275,7 +275,17 @@ test('what a driver says of a secret is told without it', async () => {
   refusal = 'login with correct-horse failed';
   await expect(volumes.provision(order)).rejects.toThrow(/^createVolume: login with \[hidden\] failed$/);
   expect(asked[0]![1]).toMatchObject({ parameters: { type: 'ssd' }, secrets: { word: 'correct-horse' } });
-  expect(asked[0]![1].parameters).toEqual({ type: 'ssd' });
+});
+
+test('CreateVolume gets the names of the claim and the volume, and no other reserved parameter', async () => {
+  const parameters = { ...order.parameters, 'csi.storage.k8s.io/pvc/name': 'other' };
+  await volumes.provision({ ...order, parameters, claim: { name: 'data', namespace: 'shop' } });
+  expect(asked[0]![1].parameters).toEqual({
+    type: 'ssd',
+    'csi.storage.k8s.io/pv/name': 'pvc-1',
+    'csi.storage.k8s.io/pvc/name': 'data',
+    'csi.storage.k8s.io/pvc/namespace': 'shop',
+  });
 });
 
 test('a volume that a pod asks of a driver itself is published with what the pod is, and nothing else', async () => {

@@ -84,7 +84,7 @@ export class CsiVolumes implements VolumeKind {
       volumeCapabilities: accessModes.map((mode) =>
         capability(MODES[mode] ?? mode, { isBlock, fsType, mountOptions }),
       ),
-      parameters: Object.fromEntries(parameters),
+      parameters: { ...Object.fromEntries(parameters), ...createMetadata(order) },
       secrets,
       volumeContentSource: contentSource(driver, order),
       ...(isBound(driver) && { accessibilityRequirements: { requisite: [here], preferred: [here] } }),
@@ -264,6 +264,14 @@ export class CsiVolumes implements VolumeKind {
       throw error;
     }
   }
+}
+
+/** The parameters that external-provisioner adds with `--extra-create-metadata`. */
+function createMetadata({ name, claim }: Provision): Record<string, string> {
+  return {
+    [`${RESERVED}pv/name`]: name,
+    ...(claim && { [`${RESERVED}pvc/name`]: claim.name, [`${RESERVED}pvc/namespace`]: claim.namespace }),
+  };
 }
 
 /** A block volume is a device only at its target path, so it is expanded after it is published. */
