@@ -43,6 +43,8 @@ export interface AgentLimits {
   readonly pressureLookMs: number;
   /** A condition of pressure holds on for so long: kubelet's eviction-pressure-transition-period. */
   readonly pressureTransitionMs: number;
+  /** The longest that eviction waits for current disk usage, for an evicted pod's cleanup, or for space to be freed. */
+  readonly evictionWaitMs: number;
   /** Over how long processor time in use is measured, when nothing is known from before. */
   readonly usageWindowMs: number;
   /** What was measured is told again for so long. */
@@ -139,6 +141,7 @@ export const AGENT_LIMITS: AgentLimits = {
   storageLookMs: 10_000,
   pressureLookMs: 10_000,
   pressureTransitionMs: 300_000,
+  evictionWaitMs: 30_000,
   usageWindowMs: 1_000,
   usageCacheMs: 2_000,
   usageRecentMs: 60_000,

@@ -27,6 +27,11 @@ export function logSource(worker: PodWorker, request: LogsRequest): LogSource {
   if (!allContainersOf(spec).some(({ name }) => name === container)) {
     throw bad(`container ${container} is not valid for pod ${podName}`);
   }
+  if (worker.hasRemovedContainers) {
+    throw bad(
+      `container "${container}" in pod "${podName}" is terminated, and was removed to free disk space`,
+    );
+  }
   const run = request.previous ? previousRun(worker, container) : currentRun(worker, container);
   const isLive = () => {
     const current = worker.unit(container)?.state.context.current;

@@ -9,8 +9,10 @@ import { runtimeErrorKind, type SandboxConfig } from '../../drivers/runtime/port
 import type { NodeScope } from '../scope.ts';
 import { leftOf } from '../time-left.ts';
 import { podBounds } from './bounds.ts';
+import { removeDeadContainers, saveRemovedRuns } from './dead-containers.ts';
 import { dnsOf } from './dns.ts';
 import type { PodEvent, SandboxFound } from './events.ts';
+import { isEvicted } from './eviction.ts';
 import { cgroupOf, logFolderOf } from './sandbox.ts';
 import { forbiddenSysctl } from './sysctls.ts';
 import type { PodWorker } from './worker.ts';
@@ -129,15 +131,18 @@ async function deadline(worker: PodWorker): Promise<PodEvent | undefined> {
   return { type: 'pod.expired', failure, at: worker.node.clock.now() };
 }
 
-/** The pod has ended: its room and its address are free again, its containers stay for their logs. */
+/** Frees a terminated pod's resources, address and volumes. Unless it was evicted, its containers stay. */
 async function release(worker: PodWorker, sandboxId: string | undefined): Promise<undefined> {
   const { clock, limits, runtime, trace } = worker.node;
+  const mustRemoveContainers = isEvicted(worker) || worker.kept.removedRuns !== undefined;
   worker.released();
   for (let attempt = 0; !worker.hasLeft; attempt += 1) {
     try {
-      await worker.keepEnd();
+      await (mustRemoveContainers ? removeDeadContainers(worker) : worker.keepEnd());
       if (sandboxId) await runtime.call((one) => one.stopPodSandbox(sandboxId));
       await worker.volumes.release();
+      if (mustRemoveContainers) await saveRemovedRuns(worker);
+      worker.isReleased = true;
       return undefined;
     } catch (error) {
       trace.log('warn', 'failed to release the resources of a terminated pod', {

@@ -3,7 +3,7 @@
 import { decode, encode } from '../../../../messaging/envelope.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
-import type { Health } from '../container/run.ts';
+import type { Health, Observation } from '../container/run.ts';
 import type { Files } from '../ports.ts';
 import type { PodFailure } from './events.ts';
 
@@ -23,6 +23,8 @@ export interface KeptPod {
   readonly health?: Readonly<Record<string, Health>>;
   /** Set when all its containers have ended for good. */
   readonly ended?: { readonly failure?: PodFailure };
+  /** The last runs of each container, oldest first. Set when the containers are removed before the pod is deleted. */
+  readonly removedRuns?: Readonly<Record<string, readonly Observation[]>>;
 }
 
 const FOLDER = 'pods';

@@ -279,7 +279,7 @@ export const podMachine = setup({
         'pod.stop': { guard: 'isSooner', target: 'stopping', reenter: true, actions: 'keepStop' },
       },
     },
-    // All its containers have ended for good; they are kept for their logs until the pod is deleted.
+    // All its containers have terminated and will not restart.
     ended: {
       tags: 'settled',
       entry: { type: 'release', params: ({ context }) => ({ sandboxId: context.sandbox?.id }) },

@@ -47,6 +47,10 @@ export class PodWorker implements UnitsHome {
   private ending: AbortController | undefined;
   isOver: boolean;
   hasLeft = false;
+  /** It has terminated, and its containers and logs are removed. */
+  hasRemovedContainers = false;
+  /** It has terminated, and its sandbox and volumes are released. */
+  isReleased = false;
   private readonly units = new PodUnits(this);
   private readonly cell: Cell<PodContext>;
   private before: PodStatus | undefined;
@@ -124,7 +128,11 @@ export class PodWorker implements UnitsHome {
 
   /** Goes on with what the runtime remembers of this pod. */
   adopt(found: FoundPod): void {
-    this.units.remember(found.containers, found.earlier);
+    const containers = new Map(found.containers);
+    for (const [name, runs] of Object.entries(this.kept.removedRuns ?? {})) {
+      containers.set(name, { runs, strikes: 0 });
+    }
+    this.units.remember(containers, found.earlier);
     for (const id of found.sandboxes) this.madeSandbox(id);
     const ready = found.ready || this.kept.ended !== undefined;
     // What never restarts is not given a second sandbox once it has run in the first.
@@ -132,7 +140,9 @@ export class PodWorker implements UnitsHome {
     this.isOver = this.kept.ended !== undefined || (!ready && !mustReplace);
     if (mustReplace) this.units.forgetFound();
     else if (!this.isOver) void this.volumes.resume();
-    const isInitialized = this.pod.spec!.containers.some(({ name }) => found.containers.has(name));
+    // The machine of a failed pod starts no containers, so it would not adopt their statuses.
+    if (this.kept.ended?.failure) for (const name of containers.keys()) this.units.start(name);
+    const isInitialized = this.pod.spec!.containers.some(({ name }) => containers.has(name));
     this.cell.send({ type: 'pod.adopted', sandbox: found.sandbox, ready, mustReplace, isInitialized });
     if (this.kept.graceSeconds !== undefined) this.stop(this.kept.graceSeconds, this.kept.stopBy);
   }

@@ -1,10 +1,11 @@
 // Watches what is left of the machine: says which conditions of the node hold, and lets go of pods, one at a look,
-// while there is too little. For disks, unused images go first. A condition holds on for a while after the last
-// shortage, so that pods do not come back to where they were driven from.
+// while there is too little. For disks, dead containers and unused images go first. A condition holds on for a while
+// after the last shortage, so that pods do not come back to where they were driven from.
 import { podRequest, requestOf } from '../../../pod/amounts.ts';
 import type { ContainerStats } from '../../drivers/runtime/port.ts';
 import { containersOf } from '../pod/containers.ts';
-import { evict, isEnding } from '../pod/eviction.ts';
+import { removeDeadContainers, saveRemovedRuns } from '../pod/dead-containers.ts';
+import { EVICTION_GRACE_SECONDS, evict, isEnding } from '../pod/eviction.ts';
 import { cgroupOf } from '../pod/sandbox.ts';
 import type { PodWorker } from '../pod/worker.ts';
 import type { MachineLevels } from '../ports.ts';
@@ -13,6 +14,8 @@ import { LABEL, type NodeScope, nodeReference } from '../scope.ts';
 import { storageOf } from '../storage.ts';
 import { messageTo, ranked, type Share } from './ranking.ts';
 import { type Pressure, type Shortage, shortagesOf, type Threshold } from './thresholds.ts';
+
+const POLL_MS = 1_000;
 
 export interface PressureOptions {
   readonly node: NodeScope;
@@ -51,10 +54,71 @@ export class PressureWatch {
     const { node, makeRoom } = this.options;
     const message = `Attempting to reclaim ${first.resource}`;
     node.note(nodeReference(node.node), { type: 'Warning', reason: 'EvictionThresholdMet', message });
-    if (first.pressure === 'DiskPressure' && (await makeRoom())) {
-      const [left] = await this.shortages();
-      if (left) await this.relieve(left);
-    } else await this.relieve(first);
+    let left: Shortage | undefined = first;
+    for (const reclaim of [() => this.removeDeadContainers(), makeRoom]) {
+      if (left?.pressure === 'DiskPressure' && (await reclaim())) left = await this.settled(left);
+    }
+    if (left?.pressure === 'DiskPressure') {
+      await this.awaitDiskUsage();
+      [left] = await this.shortages();
+    }
+    if (left && !node.signal.aborted) await this.relieve(left);
+  }
+
+  /** Removes the containers of terminated pods; true if there were any. */
+  private async removeDeadContainers(): Promise<boolean> {
+    const { roster, node } = this.options;
+    const terminated = [...roster.workers()].filter(({ state }) => state.value === 'ended');
+    const before = terminated.filter((worker) => !worker.hasRemovedContainers);
+    for (const worker of terminated) {
+      try {
+        if (!worker.hasRemovedContainers) await removeDeadContainers(worker);
+        await saveRemovedRuns(worker);
+      } catch (error) {
+        node.trace.log('warn', 'failed to remove dead containers', { pod: worker.uid, error: String(error) });
+      }
+    }
+    return before.some((worker) => worker.hasRemovedContainers);
+  }
+
+  /** The runtime deletes layers in the background. Returns the shortage that remains when free space stops growing. */
+  private async settled(shortage: Shortage): Promise<Shortage | undefined> {
+    const { clock, signal } = this.options.node;
+    let left: Shortage | undefined = shortage;
+    await clock.sleep(POLL_MS, signal);
+    await this.waitUntil(async () => {
+      const before = left!;
+      [left] = await this.shortages();
+      return left?.signal !== before.signal || left.available <= before.available;
+    });
+    return left;
+  }
+
+  /** Usage that was measured before the disk filled up would rank the wrong pod first. */
+  private async awaitDiskUsage(): Promise<void> {
+    const since = this.options.node.clock.now();
+    await this.waitUntil(async () => {
+      const uids = new Set<string | undefined>(this.candidates().map(({ uid }) => uid));
+      const stats = await this.stats();
+      return stats.every(({ labels, writableAt }) => writableAt >= since || !uids.has(labels[LABEL.podUid]));
+    });
+  }
+
+  /** Gives up after `evictionWaitMs`. */
+  private async waitUntil(holds: () => boolean | Promise<boolean>): Promise<void> {
+    const { clock, limits, signal } = this.options.node;
+    const end = clock.monotonic() + limits.evictionWaitMs;
+    while (!signal.aborted && !(await holds()) && clock.monotonic() < end) await clock.sleep(POLL_MS, signal);
+  }
+
+  /** Running pods, and deleted pods that hold their resources during a long grace period. */
+  private candidates(): PodWorker[] {
+    const { roster, node } = this.options;
+    const soon = node.clock.now() + EVICTION_GRACE_SECONDS * 1_000;
+    return [...roster.workers()].filter((worker) => {
+      const { graceSeconds, live, endBy } = worker.state.context;
+      return !isEnding(worker) || (graceSeconds !== undefined && live.length > 0 && endBy > soon);
+    });
   }
 
   private async shortages(): Promise<Shortage[]> {
@@ -75,18 +139,20 @@ export class PressureWatch {
     return shortages;
   }
 
-  /** Lets go of one pod; the next look tells whether that was enough. */
+  /** Evicts one pod and waits until its resources are free, so that the next check does not evict another for them. */
   private async relieve(shortage: Shortage): Promise<void> {
     const { node, roster } = this.options;
-    const staying = [...roster.workers()].filter((worker) => !isEnding(worker));
-    const shares = await this.sharesOf(shortage, staying);
+    const shares = await this.sharesOf(shortage, this.candidates());
     const [victim] = ranked(shares);
     const worker = victim && roster.worker(victim.uid);
     if (!worker) {
       node.trace.log('warn', 'eviction manager: no pods to evict', { signal: shortage.signal });
       return;
     }
-    evict(worker, messageTo(victim, shortage), true);
+    if (worker.state.context.graceSeconds !== undefined) worker.stop(EVICTION_GRACE_SECONDS);
+    else evict(worker, messageTo(victim, shortage), true);
+    await this.waitUntil(() => worker.isReleased || worker.isGone);
+    if (shortage.pressure === 'DiskPressure') await this.settled(shortage);
   }
 
   private sharesOf({ pressure }: Shortage, workers: readonly PodWorker[]): Promise<Share[]> {

@@ -260,6 +260,7 @@ export function statsFromWire(wire: Wire): ContainerStats {
     memoryUsageBytes: memory?.usageBytes?.value ?? 0,
     memoryRssBytes: memory?.rssBytes?.value ?? 0,
     writableBytes: writableLayer?.usedBytes?.value ?? 0,
+    writableAt: msOfNanos(writableLayer?.timestamp),
   };
 }
 

@@ -249,6 +249,8 @@ export interface ContainerStats {
   readonly memoryRssBytes: number;
   /** What the container wrote into its own layer. */
   readonly writableBytes: number;
+  /** When that was measured, in epoch milliseconds; 0 if not yet. containerd measures every ten seconds. */
+  readonly writableAt: number;
 }
 
 export interface Image {

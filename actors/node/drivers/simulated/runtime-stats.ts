@@ -19,5 +19,6 @@ export function statsOf(container: SimulatedContainer, at: number): ContainerSta
     memoryUsageBytes: MEBIBYTE,
     memoryRssBytes: MEBIBYTE,
     writableBytes: container.birth.run.writableBytes ?? 0,
+    writableAt: at,
   };
 }

@@ -1,0 +1,29 @@
+// Removes the containers of a terminated pod, with their writable layers and logs. Their last runs move to the pod's
+// file, so that a restarted agent still reports how they ended.
+import type { Observation } from '../container/run.ts';
+import { LABEL } from '../scope.ts';
+import { logFolderOf } from './sandbox.ts';
+import type { PodWorker } from './worker.ts';
+
+/** Call {@link saveRemovedRuns} afterwards: on a full disk, the pod's file can be written only then. */
+export async function removeDeadContainers(worker: PodWorker): Promise<void> {
+  const { runtime, files, cluster, node } = worker.node;
+  await saveRemovedRuns(worker).catch(() => {});
+  const labels = { [LABEL.cluster]: cluster, [LABEL.node]: node, [LABEL.podUid]: worker.uid };
+  for (const { id } of await runtime.call((one) => one.listContainers({ labels }))) {
+    await runtime.call((one) => one.removeContainer(id));
+  }
+  await files.remove(logFolderOf(worker.pod));
+  worker.hasRemovedContainers = true;
+}
+
+export async function saveRemovedRuns(worker: PodWorker): Promise<void> {
+  if (worker.kept.removedRuns) return;
+  const removedRuns: Record<string, Observation[]> = {};
+  for (const { name, state } of worker.containers) {
+    const { last, current } = state.context;
+    const runs = [last, current].filter((run): run is Observation => run?.state === 'exited');
+    if (runs.length > 0) removedRuns[name] = runs;
+  }
+  await worker.keep({ ended: { failure: worker.state.context.failure }, removedRuns });
+}

@@ -1,0 +1,47 @@
+// Eviction for disk pressure with real containers, on a small disk that holds only containerd's data.
+import { mkdir, mkdtemp, rm, statfs } from 'node:fs/promises';
+import { join } from 'node:path';
+import { mount } from '../../actors/node/drivers/runtime/mounts.ts';
+import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
+
+const WITHIN = { withinMs: 90_000 };
+
+let cluster: RealCluster;
+let images: string;
+let root: string;
+
+beforeAll(async () => {
+  images = await mkdtemp('/tmp/troupe-disk-');
+  const image = join(images, 'disk');
+  expect(await runProgram('mkfs.ext4', ['-q', '-m', '0', image, '128M'])).toMatchObject({ exitCode: 0 });
+  cluster = await startRealCluster({
+    runtime: 'containerd',
+    flags: ['--eviction-pressure-transition-period', '5s', '--eviction-hard', 'imagefs.available<50%'],
+    async prepare(directory) {
+      root = join(directory, 'node/containerd/root');
+      await mkdir(root, { recursive: true });
+      await mount('-o', 'loop', image, root);
+    },
+  });
+}, 90_000);
+
+afterAll(async () => {
+  const left = await cluster?.remove();
+  await rm(images, { recursive: true });
+  expect(left).toEqual([]);
+}, 60_000);
+
+test('the pod that fills its writable layer is the only one evicted, and DiskPressure ends', async () => {
+  const { client } = cluster;
+  await client.create(busybox('quiet', ['sleep', '600']));
+  await client.pod('quiet').until(({ status }) => status?.phase === 'Running', WITHIN);
+  await client.create(busybox('writer', ['sh', '-c', 'dd if=/dev/zero of=/big bs=1M count=80; sleep 600']));
+  await client.pod('writer').until(({ status }) => status?.reason === 'Evicted', WITHIN);
+  const isRelieved = async () =>
+    /DiskPressure +False/.test((await cluster.troupe('describe', 'node', 'n1')).stdout) || undefined;
+  await until('DiskPressure ends', isRelieved, WITHIN.withinMs);
+  const { bavail, blocks } = await statfs(root);
+  expect(bavail / blocks).toBeGreaterThan(0.5);
+  expect((await client.pod('quiet').get()).status?.phase).toBe('Running');
+}, 240_000);
