@@ -98,7 +98,11 @@ export interface Plan {
   /** What its Services are given from. */
   readonly services?: Partial<ServiceRanges>;
   readonly loadBalancerPool?: string;
-  readonly clusterLimits?: { readonly maxReplicas?: number; readonly maxPods?: number };
+  readonly clusterLimits?: {
+    readonly maxReplicas?: number;
+    readonly maxPods?: number;
+    readonly terminatedPodThreshold?: number;
+  };
   /** Set if a program runs this cluster with `startCluster`. The plan then only serves `troupe down`. */
   readonly embedded?: true;
   /** The flags that the next start inherits, as typed; absent in plans of earlier releases. */

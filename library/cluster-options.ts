@@ -137,6 +137,7 @@ const RULES: Record<keyof ClusterOptions, Rule> = {
   limits: fields({
     ...Object.fromEntries(Object.keys(KERNEL_LIMITS).map((name) => [name, atLeast(0)])),
     shards: integer(1),
+    terminatedPodThreshold: integer(0),
     heartbeatMs: atLeast(1),
   }),
   clock: withMethods('now', 'monotonic', 'after', 'sleep'),

@@ -45,6 +45,8 @@ export interface KernelLimits {
   readonly maxReplicas: number;
   /** Pods in the cluster, finished ones included. Creations that are in flight together can overshoot it. */
   readonly maxPods: number;
+  /** Succeeded and Failed pods that the cluster keeps; 0 keeps all. */
+  readonly terminatedPodThreshold: number;
 }
 
 export const KERNEL_LIMITS: KernelLimits = {
@@ -70,6 +72,7 @@ export const KERNEL_LIMITS: KernelLimits = {
   tombstoneGraceMs: 150_000,
   maxReplicas: 10_000,
   maxPods: 60_000,
+  terminatedPodThreshold: 12_500,
 };
 
 /** A growing delay: `firstMs` doubled per attempt, never over `mostMs`. */

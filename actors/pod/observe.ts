@@ -1,5 +1,5 @@
-// What a Pod reconciles: the health of its node, the claims of its ephemeral volumes, and its turn in the queue of
-// unschedulable pods. A pod on a healthy node needs none of these, and gets no reconcile message.
+// What a Pod reconciles: the health of its node, the claims of its ephemeral volumes, its turn in the queue of
+// unschedulable pods, and its garbage collection. A running pod on a healthy node gets no reconcile message.
 import type { AnyEventObject } from 'xstate';
 import { keyOf } from '../../messaging/identity.ts';
 import { nodeKind } from '../../schemas/node.ts';
@@ -21,6 +21,7 @@ import { claimKey, claimsOf } from '../volume/uses.ts';
 import type { NodeState } from './events.ts';
 import { nodeOf } from './known.ts';
 import type { PodContext } from './machine.ts';
+import { terminatedPods } from './terminated-pods.ts';
 import { recheck } from './waiting/recheck.ts';
 import { Waker } from './waiting/waker.ts';
 
@@ -43,6 +44,7 @@ export const WATCHES: readonly Watch[] = [
   { kind: nodeKind, summary: healthOf, references: ({ spec }) => (spec?.nodeName ? [spec.nodeName] : []) },
   { kind: claimKind, summary: () => 'exists', references: ephemeralClaims },
   queue,
+  terminatedPods,
 ];
 
 export function needsReconcile({ key, revision, record }: ViewEntry, view: View): boolean {
@@ -70,6 +72,8 @@ function eventFor(
   context: PodContext,
   view: View,
 ): AnyEventObject | undefined {
+  const deletion = terminatedPods.of(view).deletionOf(key);
+  if (deletion) return deletion;
   if (queue.of(view).isWoken(key, revision)) return { type: 'pod.place' };
   return nodeChange(context, view) ?? outdated(missingClaims(context.object, view));
 }

@@ -7,28 +7,34 @@ import { UsageError } from '../errors.ts';
 export interface ClusterLimitFlags {
   readonly maxReplicas?: string;
   readonly maxClusterPods?: string;
+  readonly terminatedPodGcThreshold?: string;
 }
 
 export function declareClusterLimits(on: Command): Command {
-  const { maxReplicas, maxPods } = KERNEL_LIMITS;
+  const { maxReplicas, maxPods, terminatedPodThreshold } = KERNEL_LIMITS;
   return on
     .option('--max-replicas <number>', `maximum replicas of one workload (default: ${maxReplicas})`)
-    .option('--max-cluster-pods <number>', `maximum pods in the cluster (default: ${maxPods})`);
+    .option('--max-cluster-pods <number>', `maximum pods in the cluster (default: ${maxPods})`)
+    .option(
+      '--terminated-pod-gc-threshold <number>',
+      `terminated pods to keep; 0 keeps all (default: ${terminatedPodThreshold})`,
+    );
 }
 
-/** Undefined if neither flag is given. Errors: a UsageError. */
+/** Undefined if none of the flags is given. Errors: a UsageError. */
 export function clusterLimitsOf(flags: ClusterLimitFlags, command: string): Plan['clusterLimits'] {
-  const { maxReplicas, maxClusterPods } = flags;
-  if (maxReplicas === undefined && maxClusterPods === undefined) return undefined;
-  const count = (flag: string, text: string) => {
-    if (/^[1-9]\d{0,9}$/.test(text)) return Number(text);
-    throw new UsageError(
-      `invalid argument "${text}" for "${flag}" flag: must be a positive integer`,
-      command,
-    );
+  const { maxReplicas, maxClusterPods, terminatedPodGcThreshold: threshold } = flags;
+  if ((maxReplicas ?? maxClusterPods ?? threshold) === undefined) return undefined;
+  const count = (flag: string, text: string, least = 1) => {
+    if (/^(0|[1-9]\d{0,9})$/.test(text) && Number(text) >= least) return Number(text);
+    const wanted = least === 0 ? 'a non-negative integer' : 'a positive integer';
+    throw new UsageError(`invalid argument "${text}" for "${flag}" flag: must be ${wanted}`, command);
   };
   return {
     ...(maxReplicas !== undefined && { maxReplicas: count('--max-replicas', maxReplicas) }),
     ...(maxClusterPods !== undefined && { maxPods: count('--max-cluster-pods', maxClusterPods) }),
+    ...(threshold !== undefined && {
+      terminatedPodThreshold: count('--terminated-pod-gc-threshold', threshold, 0),
+    }),
   };
 }

@@ -8,7 +8,7 @@
 
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { backOff, type KernelLimits } from '../limits.ts';
+import { backOff } from '../limits.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { Router } from '../sharding/router.ts';
@@ -23,7 +23,6 @@ import { type Processed, WorkQueue } from './work-queue.ts';
 
 export interface DispatcherHost extends SourceHost {
   readonly sharedRule: SharedRule | undefined;
-  readonly limits: KernelLimits;
   readonly registry: Registry;
   readonly router: Router;
   /** True while this host has the lease of the actor's shard. */

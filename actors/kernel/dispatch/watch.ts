@@ -5,6 +5,7 @@ import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { Selector } from '../../../schemas/selector.ts';
+import type { KernelLimits } from '../limits.ts';
 import type { View } from '../store/view.ts';
 import type { ViewEntry } from '../store/view-entry.ts';
 
@@ -53,6 +54,7 @@ export interface SourceHost {
   readonly view: View;
   readonly bucket: Bucket;
   readonly subjects: Subjects;
+  readonly limits: KernelLimits;
   /** The kinds that the host knows. */
   readonly registry: {
     readonly all: readonly { readonly kind: Kind }[];

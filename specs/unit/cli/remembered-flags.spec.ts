@@ -44,3 +44,11 @@ test('a plan without flags yields the same settings again', () => {
 test.each(['0', '1.5', 'many'])('--max-cluster-pods %s is refused', (maxClusterPods) => {
   expect(() => settingsOf({ maxClusterPods }, 'up', 'simulated')).toThrow('must be a positive integer');
 });
+
+test('--terminated-pod-gc-threshold takes a count, or 0', () => {
+  const limitsOf = (text: string) =>
+    settingsOf(parse(`--terminated-pod-gc-threshold=${text}`), 'up', 'simulated').clusterLimits;
+  expect(['0', '5'].map(limitsOf)).toEqual([{ terminatedPodThreshold: 0 }, { terminatedPodThreshold: 5 }]);
+  for (const text of ['-1', '1.5', ''])
+    expect(() => limitsOf(text)).toThrow('must be a non-negative integer');
+});
