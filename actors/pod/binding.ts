@@ -18,7 +18,8 @@ export function boundTo(context: PodContext, { node, at, decision }: Granted): P
   const counter = context.counted === node ? context.counter : 0;
   const pinned = nodeOf(context.object) !== '';
   const why = { unplaced: undefined, unplacedAt: undefined, asked: undefined, helpedBy: undefined, decision };
-  const room = { nominated: undefined, victims: undefined };
+  // The nomination applies again if the binding is undone before the pod starts.
+  const room = { nominated: context.nominated === node ? node : undefined, victims: undefined };
   return { attempts: 0, scheduledAt: at, ...why, ...room, object, counter, counted: node, pinned };
 }
 
@@ -38,7 +39,7 @@ export function leftBehind(context: PodContext): Partial<PodContext> {
 export function unplacedAfter(context: PodContext, event: Unplaced): Partial<PodContext> {
   const { message, at, asked, nominated, victims, helpedBy } = event;
   const since = context.unplaced === message ? context.unplacedAt : at;
-  const attempts = context.attempts + 1;
+  const attempts = nominated && nominated !== context.nominated ? 1 : context.attempts + 1;
   return { unplaced: message, unplacedAt: since, asked, nominated, victims, helpedBy, attempts };
 }
 

@@ -20,7 +20,7 @@ import type { PodSet } from './placement/pod-set.ts';
 import { answered, explain, type Refusal, rankOf, reasonsOf, wontTake } from './placement/refusals.ts';
 import type { Candidate } from './placement/scene.ts';
 import { type Wanted, wantedOf } from './placement/wanted.ts';
-import { planOf } from './preemption.ts';
+import { confirmedVictims, keptNomination, planOf } from './preemption.ts';
 import { noteMissingAccount, runOrder } from './run-order.ts';
 
 /** Nodes asked in one attempt; the rest wait for the next. */
@@ -63,11 +63,13 @@ const place: PerformEffect = async (_params, scope) => {
   }
   // Who seemed to have room and refused may have it in a moment: nobody is made to leave for that.
   const rank = rankOf(scope.object);
-  const plan = ranked.length > 0 ? {} : planOf(wanted, rank, refused, table, scope.view);
+  const plan =
+    ranked.length > 0 ? keptNomination(wanted, table) : planOf(wanted, rank, refused, table, scope.view);
   const message = explain(refusals, plan);
   scope.note({ type: 'Warning', reason: 'FailedScheduling', message });
-  const { nominated, preemption } = plan;
-  const victims = preemption?.victims.map(({ key, uid }) => ({ key, uid }));
+  const { nominated } = plan;
+  const victims = plan.victims?.map(({ key, uid }) => ({ key, uid }));
+  if (nominated) table.expectNomination(scope.self, { ...wanted, nominated }, victims ?? [], scope.fence);
   return {
     type: 'pod.unplaced',
     message,
@@ -78,12 +80,16 @@ const place: PerformEffect = async (_params, scope) => {
   };
 };
 
-interface PreemptParams {
-  readonly victims: readonly { readonly key: string; readonly uid: string }[];
-}
-
-/** Asks each of them to leave; one that is gone, or leaving, has done so. */
-const preempt: PerformEffect = async ({ victims }: PreemptParams, scope) => {
+const preempt: PerformEffect = async ({ attempts }: { attempts: number }, scope) => {
+  const wanted = wantedOf(scope.object);
+  if (wanted.nominated === undefined) return undefined;
+  try {
+    await scope.view.reach(scope.fence, ORDER_MS);
+  } catch (error) {
+    if (hasCode(error, 'TIMEOUT')) return undefined;
+    throw error;
+  }
+  const victims = confirmedVictims(wanted, nodeTableOf(scope.view), attempts);
   const { schedulerName = 'default-scheduler' } = (scope.object.spec ?? {}) as { schedulerName?: string };
   const message = `${schedulerName}: preempting to accommodate a higher priority pod`;
   await Promise.all(

@@ -68,7 +68,7 @@ export const podMachine = setup({
   actions: {
     place: effect(),
     run: effect<{ node: string; order: string; isPinned: boolean; attempts: number }>(),
-    preempt: effect<Pick<PodContext, 'victims'>>(),
+    preempt: effect<Pick<PodContext, 'attempts'>>(),
     stop: effect<{ node: string }>(),
     update: effect<{ node: string }>(),
     ...kernelEffects,
@@ -118,7 +118,7 @@ export const podMachine = setup({
     keepReport: assign(({ context, event }) => {
       const { counter, status } = eventOf(event, 'node.reported');
       const known = 'phase' in status ? knownAfter(context, eventOf(event, 'node.reported')) : {};
-      return { ...known, counter, attempts: 0 };
+      return { ...known, counter, attempts: 0, nominated: undefined };
     }),
     keepForeign: assign(({ context, event }) => foreignAfter(context, event.at)),
     announceForeign: enqueueActions(({ context, event, enqueue }) => {
@@ -230,7 +230,7 @@ export const podMachine = setup({
           type: 'announce',
           params: ({ context }) => ({ fact: 'unschedulable', message: context.unplaced }),
         },
-        { type: 'preempt', params: ({ context }) => ({ victims: context.victims ?? [] }) },
+        { type: 'preempt', params: ({ context }) => ({ attempts: context.attempts }) },
       ],
       after: { replace: 'placing' },
       on: { 'object.changed': 'placing', 'pod.place': 'placing', ...UNPLACED, 'object.deleted': 'gone' },

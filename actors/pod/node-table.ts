@@ -11,6 +11,8 @@ import type { ActorRecord } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
 import { type StorageTable, storageTableOf, type User } from '../volume/table.ts';
+import type { PodContext } from './context.ts';
+import { isNominated, Nominations, nominatedOf } from './nominations.ts';
 import { replicaOwnerOf } from './placement/default-spread.ts';
 import { PlacedPods } from './placement/placed-pods.ts';
 import type { PodSet } from './placement/pod-set.ts';
@@ -18,7 +20,7 @@ import { rulesOf } from './placement/rules.ts';
 import type { Candidate, Labels, Nominated, Placed, RuledPods, Scene } from './placement/scene.ts';
 import { ServiceSelectors } from './placement/service-selectors.ts';
 import { effectiveTaints, keepsAway, type Taint } from './placement/taints.ts';
-import type { Wanted } from './placement/wanted.ts';
+import { type Wanted, wantedOf } from './placement/wanted.ts';
 import { requestsOf } from './requests.ts';
 import { isEnded, type ReportedStatus } from './status.ts';
 import type { Stir } from './waiting/stirs.ts';
@@ -38,15 +40,12 @@ export function nodeTableOf(view: View): NodeTable {
 const FOLLOWED = ['nodes', 'pods', 'namespaces', 'services'];
 const STORAGE = ['persistentvolumes', 'persistentvolumeclaims', 'storageclasses', 'volumesnapshots'];
 const NO_LABELS: Labels = {};
-const NOBODY: readonly Nominated[] = [];
 
 export class NodeTable implements Scene {
   private readonly view: View;
   private readonly candidates = new Map<string, Candidate>();
   private readonly images = new Map<string, number>();
-  /** Pods that wait for room that is being made, by their keys and by node. */
-  private readonly waiting = new Map<string, { node: string; nominated: Nominated }>();
-  private readonly rooms = new Map<string, readonly Nominated[]>();
+  private readonly nominations = new Nominations();
   /** Revisions of the records whose pods are counted although the view does not show them placed. */
   private readonly expected = new Map<string, number>();
   private readonly listeners = new Set<(stir: Stir) => void>();
@@ -118,9 +117,7 @@ export class NodeTable implements Scene {
    */
   expect(pod: { namespace: string; name: string }, wanted: Wanted, node: string, fence: number): () => void {
     const key = keyOf({ plural: 'pods', ...pod });
-    const seen = this.view.get(key);
-    const isNewest = seen?.record.object.metadata.uid === wanted.uid && seen.revision <= fence;
-    if (!isNewest && this.view.revision >= fence) return () => {};
+    if (this.isSuperseded(key, wanted, fence)) return () => {};
     const { uid, namespace, labels, isEnding, priority, requests, replicaOwner } = wanted;
     const rules = this.placed.shared(wanted.rules);
     const boundAt = Number.POSITIVE_INFINITY;
@@ -136,8 +133,33 @@ export class NodeTable implements Scene {
     };
   }
 
+  /** Counts a nomination before the view shows it, so that the next preemptor of this host plans around it. */
+  expectNomination(
+    pod: { namespace: string; name: string },
+    wanted: Wanted & { readonly nominated: string },
+    victims: PodContext['victims'],
+    fence: number,
+  ): void {
+    const key = keyOf({ plural: 'pods', ...pod });
+    if (this.isSuperseded(key, wanted, fence)) return;
+    this.nominations.assume(nominatedOf(key, wanted, victims, Number.POSITIVE_INFINITY), fence);
+  }
+
+  /** Leaves out a pod that already counts as placed there, because its offer is in flight. */
   nominated(node: string): readonly Nominated[] {
-    return (this.rooms.size > 0 && this.rooms.get(node)) || NOBODY;
+    const all = this.nominations.on(node);
+    return all.length === 0 ? all : all.filter(({ key }) => this.placed.get(key)?.node !== node);
+  }
+
+  *allNominated(): Iterable<Nominated> {
+    for (const pod of this.nominations.all()) if (this.placed.get(pod.key)?.node !== pod.node) yield pod;
+  }
+
+  /** True if the view is already past the pod's record of revision `fence`. */
+  private isSuperseded(key: string, { uid }: Wanted, fence: number): boolean {
+    const seen = this.view.get(key);
+    const isNewest = seen?.record.object.metadata.uid === uid && seen.revision <= fence;
+    return !isNewest && this.view.revision >= fence;
   }
 
   private take({ key, now, revision }: Change): void {
@@ -155,21 +177,12 @@ export class NodeTable implements Scene {
     for (const listener of this.listeners) listener(stir);
   }
 
-  private takeNominated(key: string, pod: KubeObject | undefined): void {
-    const { nominatedNodeName: next } = (pod?.status ?? {}) as { nominatedNodeName?: string };
-    const { nodeName, priority = 0 } = (pod?.spec ?? {}) as Partial<PodSpec>;
-    const before = this.waiting.get(key);
-    if (before) {
-      const rest = this.nominated(before.node).filter((one) => one !== before.nominated);
-      if (rest.length > 0) this.rooms.set(before.node, rest);
-      else this.rooms.delete(before.node);
-      this.waiting.delete(key);
-      if (before.node !== next) this.stir({ help: 'room', node: before.node });
-    }
-    if (!pod || !next || nodeName) return;
-    const nominated = { uid: pod.metadata.uid ?? '', priority, requests: requestsOf(pod) };
-    this.waiting.set(key, { node: next, nominated });
-    this.rooms.set(next, [...this.nominated(next), nominated]);
+  private takeNominated(key: string, record: ActorRecord | undefined, revision: number): void {
+    const { victims } = (record?.actor.context ?? {}) as Partial<PodContext>;
+    const pod = record && isNominated(record.object) ? wantedOf(record.object) : undefined;
+    const nodes = this.nominations.take(key, pod && nominatedOf(key, pod, victims, revision), revision);
+    for (const node of nodes) this.stir({ help: 'room', node });
+    if (nodes.length > 0) this.stir({ help: 'pods' });
   }
 
   private takeNode(key: string, node: KubeObject | undefined): void {
@@ -194,7 +207,7 @@ export class NodeTable implements Scene {
   }
 
   private takePod(key: string, record: ActorRecord | undefined, revision: number): void {
-    this.takeNominated(key, record?.object);
+    this.takeNominated(key, record, revision);
     const before = this.placed.get(key);
     const after = record && this.placedIn(key, record, revision, before);
     // The record that is being placed, as it was before its node was asked.
@@ -203,6 +216,9 @@ export class NodeTable implements Scene {
     if (!before && !after) return;
     this.placed.set(key, after);
     if (before && before.node !== after?.node) this.stir({ help: 'room', node: before.node });
+    // A pod of higher priority may have taken the room of a nominated one.
+    if (after && after.boundAt === revision && this.nominations.on(after.node).length > 0)
+      this.stir({ help: 'room', node: after.node });
     if (!before || !after || !countsAlike(before, after)) this.stir({ help: 'pods' });
   }
 

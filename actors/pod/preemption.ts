@@ -1,26 +1,28 @@
-// Whether a pod that no node takes may make others leave, and whom: reads what this host sees, and only
-// plans. Room that was made for it is kept for it against pods of no higher rank, so that nobody is made to
-// leave for nothing.
+// Plans a preemption from this host's view, and confirms it before any victim is evicted. Hosts plan concurrently, so
+// the order in which nominations are stored decides between them (docs/decisions/0007-bound-first.md).
 import type { BudgetStatus } from '../../schemas/disruption-budget.ts';
 import type { LabelSelector } from '../../schemas/references.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { NodeTable } from './node-table.ts';
+import { aheadOf, nominationOf } from './placement/nominated.ts';
 import { compiled, podSet } from './placement/pod-set.ts';
 import type { Rank, Refusal } from './placement/refusals.ts';
-import type { Candidate } from './placement/scene.ts';
-import { type Budget, cheapest, type Preemption } from './placement/victims.ts';
+import type { Candidate, Placed } from './placement/scene.ts';
+import { type Budget, cheapest, isNominationValid, remainingVictims } from './placement/victims.ts';
 import type { Wanted } from './placement/wanted.ts';
 
 export interface Plan {
   /** The node whose room is to be the pod's. */
   readonly nominated?: string;
-  readonly preemption?: Preemption;
+  readonly victims?: readonly Placed[];
   /** What is said of it; undefined when there is a plan. */
   readonly words?: string;
 }
 
 export const NEVER = 'not eligible due to preemptionPolicy=Never.';
 const WAITING = 'not eligible due to a terminating pod on the nominated node.';
+/** Attempts for which a preemptor waits for those ahead of it. Their back-off outlasts a shard takeover. */
+const PATIENT_ATTEMPTS = 3;
 
 export function planOf(
   pod: Wanted,
@@ -31,21 +33,33 @@ export function planOf(
 ): Plan {
   if (preemptionPolicy === 'Never') return { words: NEVER };
   if (pod.nodeName) return {};
-  const { nominated } = pod;
-  // A node that would not take the pod even with room, such as one that is lost meanwhile, is not waited for.
-  if (nominated && refused.get(nominated)?.isFull && isBeingLeft(pod, nominated, table)) {
-    return { nominated, words: WAITING };
-  }
+  const kept = keptNomination(pod, table);
+  if (kept.nominated) return kept;
   const nodes: Candidate[] = [];
   for (const node of table.nodes) if (refused.get(node.name)?.isFull) nodes.push(node);
   const preemption = cheapest(pod, table, nodes, budgetsOf(view));
-  return preemption ? { nominated: preemption.node, preemption } : {};
+  return preemption ? { nominated: preemption.node, victims: preemption.victims } : {};
 }
 
-/** Pods of lower rank are leaving the node already. */
-function isBeingLeft({ priority }: Wanted, node: string, table: NodeTable): boolean {
-  for (const one of table.on(node)) if (one.isEnding && one.priority < priority) return true;
-  return false;
+/** A pod keeps its nomination for as long as the room will suffice, even if the node has not released it yet. */
+export function keptNomination(pod: Wanted, table: NodeTable): Plan {
+  const victims = remainingVictims(pod, table);
+  if (!victims) return {};
+  const isWaiting = victims.some(({ isEnding }) => isEnding);
+  return { nominated: pod.nominated, victims, ...(isWaiting && { words: WAITING }) };
+}
+
+/**
+ * The pods to evict now, given a view that shows the pod's nomination and so all earlier ones. None if the nomination
+ * lost to one of those: the Waker then has the pod scheduled again.
+ */
+export function confirmedVictims(pod: Wanted, table: NodeTable, attempts: number): readonly Placed[] {
+  const own = nominationOf(pod, table);
+  if (!own) return [];
+  const ahead = aheadOf(pod, table, own.node, table.nominated(own.node));
+  // A pod ahead that lost may move to another node, and would leave room unused that was freed for it here.
+  if (attempts <= PATIENT_ATTEMPTS && !ahead.every((other) => isNominationValid(other, table))) return [];
+  return (remainingVictims(pod, table) ?? []).filter(({ isEnding }) => !isEnding);
 }
 
 export function budgetsOf(view: View): Budget[] {

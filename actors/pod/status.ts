@@ -40,7 +40,8 @@ export function podStatus(state: State): Record<string, unknown> {
   const own = [scheduled, disruption].filter((condition) => condition !== undefined);
   const conditions = [...others, ...own, ...foreign.filter(({ type }) => type !== scheduled?.type)];
   const { nominated: nominatedNodeName } = context;
-  const room = nominatedNodeName === undefined ? {} : { nominatedNodeName };
+  const room =
+    nominatedNodeName === undefined || context.scheduledAt !== undefined ? {} : { nominatedNodeName };
   return {
     ...reported,
     ...room,

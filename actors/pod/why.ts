@@ -46,7 +46,7 @@ function reportOf({ object, actor }: ActorRecord, view: View): PlacementReport {
     phase: String((object.status as { phase?: string } | undefined)?.phase ?? 'Pending'),
     state: String(actor.value),
     ...(bound && { nodeName: bound }),
-    ...(context.nominated && { nominatedNodeName: context.nominated }),
+    ...(context.nominated && !bound && { nominatedNodeName: context.nominated }),
     message: heldBecause(object) ?? context.unplaced ?? sentenceOf(object, choice),
     ...(context.scheduledAt !== undefined && { decided: decidedOf(context) }),
     nodes: verdicts(wanted, scene, choice, asked).map((verdict) =>

@@ -4,6 +4,7 @@
 import { hashOf } from '../../../messaging/identity.ts';
 import { imageLocality } from './images.ts';
 import { nodeAffinity, nodeName, preferredNodes } from './node-affinity.ts';
+import { aheadOf, hasRulesWithNominated, withNominated } from './nominated.ts';
 import type { Filter, Score } from './plugin.ts';
 import { interPodAffinity, preferredPods } from './pod-affinity.ts';
 import type { Refusal } from './refusals.ts';
@@ -38,6 +39,7 @@ export const SCORES: Readonly<Record<string, { readonly weight: number; readonly
 
 const SAMPLE_NODES = 100;
 const ALL_FILTERS = Object.values(FILTERS);
+const RULE_FILTERS = [volumePlaces, topologySpread, interPodAffinity];
 const ALL_SCORES = Object.values(SCORES);
 
 /** A node that may take the pod. */
@@ -79,14 +81,35 @@ function sampleOf(pod: Wanted, nodes: readonly Candidate[]): readonly Candidate[
   return sample.length < SAMPLE_NODES / 2 ? nodes : sample;
 }
 
+type Check = (node: Candidate) => Refusal | undefined;
+
 /**
- * Why a node is not for the pod; undefined when it is. A pod that names its node asks for no other, and for
- * no reason.
+ * Why the pod cannot be bound to a node now. As in kube-scheduler, it has to fit both with and without the nominated
+ * pods ahead of it. A pod that names its node is checked for that name only.
  */
-export function refuser(pod: Wanted, scene: Scene): (node: Candidate) => Refusal | undefined {
+export function refuser(pod: Wanted, scene: Scene): Check {
   const named = nodeName(pod, scene);
   if (named) return named;
-  const checks = ALL_FILTERS.map((filter) => filter(pod, scene)).filter((check) => check !== undefined);
+  const now = checkOf(ALL_FILTERS, pod, scene);
+  if (!hasRulesWithNominated(pod, scene)) return now;
+  const [own, other] = [pod.nominated, undefined].map((node) =>
+    checkOf(RULE_FILTERS, pod, laterScene(pod, scene, node)),
+  );
+  return (node) => now(node) ?? (node.name === pod.nominated ? own : other)!(node);
+}
+
+/** Why the pod will not fit on its nominated node, once the nominated pods ahead of it are bound. */
+export function nominationRefuser(pod: Wanted, scene: Scene): Check {
+  const later = hasRulesWithNominated(pod, scene) ? laterScene(pod, scene, pod.nominated) : scene;
+  return checkOf(ALL_FILTERS, pod, later);
+}
+
+function laterScene(pod: Wanted, scene: Scene, node: string | undefined): Scene {
+  return withNominated(scene, aheadOf(pod, scene, node, scene.allNominated()));
+}
+
+function checkOf(filters: readonly Filter[], pod: Wanted, scene: Scene): Check {
+  const checks = filters.map((filter) => filter(pod, scene)).filter((check) => check !== undefined);
   return (node) => {
     for (let index = 0; index < checks.length; index += 1) {
       const refusal = checks[index]!(node);

@@ -1,10 +1,11 @@
 // Room: what a pod asks for beside what a node has left, how full it would be, and whether its ports of the
 // machine are free. Pure.
 import type { HostPort, PodRequests } from '../../node/protocol.ts';
+import { takenOn } from './nominated.ts';
 import type { Filter, Score } from './plugin.ts';
 import { wontTake } from './refusals.ts';
 import type { Room, Used } from './scene.ts';
-import { scoredRequests, usedWith } from './used.ts';
+import { scoredRequests } from './used.ts';
 
 export const NO_PORTS = "node(s) didn't have free ports for the requested pod ports";
 
@@ -48,22 +49,18 @@ function fitsPlainly(
   return used.pods < room.pods && hasCpu && hasMemory;
 }
 
-export const nodeResources: Filter =
-  ({ requests, uid, priority }, scene) =>
-  ({ name, allocatable, used }) => {
-    // Room that was made for others of at least this rank is theirs.
-    const waiting = scene.nominated(name);
-    const others =
-      waiting.length > 0 ? waiting.filter((one) => one.uid !== uid && one.priority >= priority) : waiting;
-    const taken = others.length > 0 ? usedWith(used, others) : used;
-    if (fitsPlainly(requests, allocatable, taken)) return undefined;
-    const lacks = lacksOf(requests, allocatable, taken);
-    if (lacks.length === 0) return undefined;
-    return {
-      reasons: lacks.map(({ reason }) => reason),
-      isFull: lacks.every(({ isForEver }) => !isForEver),
-    };
+export const nodeResources: Filter = (pod, scene) => (node) => {
+  const { requests } = pod;
+  const { allocatable } = node;
+  const taken = takenOn(pod, scene, node);
+  if (fitsPlainly(requests, allocatable, taken)) return undefined;
+  const lacks = lacksOf(requests, allocatable, taken);
+  if (lacks.length === 0) return undefined;
+  return {
+    reasons: lacks.map(({ reason }) => reason),
+    isFull: lacks.every(({ isForEver }) => !isForEver),
   };
+};
 
 const isAny = (hostIP: string) => hostIP === '' || hostIP === '0.0.0.0' || hostIP === '::';
 
@@ -73,10 +70,11 @@ export function areSame(a: HostPort, b: HostPort): boolean {
   return a.hostIP === b.hostIP || isAny(a.hostIP) || isAny(b.hostIP);
 }
 
-export const nodePorts: Filter = ({ requests: { hostPorts } }) => {
+export const nodePorts: Filter = (pod, scene) => {
+  const { hostPorts } = pod.requests;
   if (hostPorts.length === 0) return undefined;
-  return ({ used }) =>
-    used.ports.some((taken) => hostPorts.some((port) => areSame(taken, port)))
+  return (node) =>
+    takenOn(pod, scene, node).ports.some((taken) => hostPorts.some((port) => areSame(taken, port)))
       ? { ...wontTake(NO_PORTS), isFull: true }
       : undefined;
 };

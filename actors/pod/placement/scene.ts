@@ -9,6 +9,7 @@ import type { PodRules } from './rules.ts';
 import type { ServiceSelectors } from './service-selectors.ts';
 import type { Taint } from './taints.ts';
 import { addTo, usedWithout } from './used.ts';
+import type { Wanted } from './wanted.ts';
 
 export type Labels = Readonly<Record<string, string>>;
 
@@ -69,11 +70,14 @@ export interface Placed extends Located {
   readonly standing: 'bound' | 'yielding' | 'settled';
 }
 
-/** A pod for which others were asked to leave a node: their room is its own. */
-export interface Nominated {
-  readonly uid: string;
-  readonly priority: number;
-  readonly requests: PodRequests;
+/** A pending pod for which room is reserved on a node. */
+export interface Nominated extends Wanted {
+  readonly key: string;
+  readonly node: string;
+  /** The revision at which the view first showed the nomination. Infinite until then. */
+  readonly since: number;
+  /** UIDs of the pods that have to terminate for it. */
+  readonly victims: readonly string[];
 }
 
 /** Pods that have the same rules about other pods: how many of them are on each node. */
@@ -93,14 +97,34 @@ export interface Scene {
   /** All pods on nodes that have rules about others. */
   ruled(): Iterable<RuledPods>;
   namespaceLabels(namespace: string): Labels;
-  /** The pods for which room is being made on a node. */
+  /** The pods that are nominated to a node. */
   nominated(node: string): readonly Nominated[];
+  allNominated(): Iterable<Nominated>;
   /** Volumes, claims and classes. */
   readonly storage: StorageTable;
   /** The pods that use the claim with this key. */
   usersOf(claim: string): readonly User[];
   /** How many nodes have the image of this full name. */
   nodesWithImage(name: string): number;
+}
+
+/** A scene that reads `scene`, except for `parts`. */
+export function sceneOf(scene: Scene, parts: Partial<Scene>): Scene {
+  return {
+    nodes: { [Symbol.iterator]: () => scene.nodes[Symbol.iterator]() },
+    nodeCount: scene.nodeCount,
+    count: (set) => scene.count(set),
+    replicas: (owner) => scene.replicas(owner),
+    services: scene.services,
+    ruled: () => scene.ruled(),
+    namespaceLabels: (namespace) => scene.namespaceLabels(namespace),
+    nominated: (node) => scene.nominated(node),
+    allNominated: () => scene.allNominated(),
+    storage: scene.storage,
+    usersOf: (claim) => scene.usersOf(claim),
+    nodesWithImage: (name) => scene.nodesWithImage(name),
+    ...parts,
+  };
 }
 
 /** The scene as if these pods were not on their nodes. */
@@ -114,7 +138,7 @@ export function without(scene: Scene, pods: readonly Placed[]): Scene {
     for (const { node } of away) addTo(left, node, left.has(node) ? -1 : 0);
     return left;
   };
-  return {
+  return sceneOf(scene, {
     nodes: {
       *[Symbol.iterator]() {
         for (const node of scene.nodes) {
@@ -123,7 +147,6 @@ export function without(scene: Scene, pods: readonly Placed[]): Scene {
         }
       },
     },
-    nodeCount: scene.nodeCount,
     count: (set) =>
       less(
         scene.count(set),
@@ -134,7 +157,6 @@ export function without(scene: Scene, pods: readonly Placed[]): Scene {
         scene.replicas(owner),
         pods.filter((pod) => pod.replicaOwner === owner && !pod.isEnding),
       ),
-    services: scene.services,
     *ruled() {
       for (const { rules, nodes } of scene.ruled()) {
         yield {
@@ -146,12 +168,8 @@ export function without(scene: Scene, pods: readonly Placed[]): Scene {
         };
       }
     },
-    namespaceLabels: labelsOf,
-    nominated: (node) => scene.nominated(node),
-    storage: scene.storage,
     usersOf: (claim) => scene.usersOf(claim).filter(({ uid }) => !pods.some((pod) => pod.uid === uid)),
-    nodesWithImage: (name) => scene.nodesWithImage(name),
-  };
+  });
 }
 
 function byNode(pods: readonly Placed[]): ReadonlyMap<string, readonly Placed[]> {

@@ -1,7 +1,8 @@
-// Preemption: whom a pod could make leave, and on which node that costs least. On each node all pods of lower
-// rank are thought away; if the pod then fits, as many of them as possible are let back, the most important
-// first, and who has a budget before who has none. The rules are those of Kubernetes' scheduler. Pure.
-import { refuser } from './choose.ts';
+// Chooses the victims of a preemption, and the node where they cost least, by kube-scheduler's rules: remove all pods
+// of lower priority and, if the pod then fits, reprieve as many as possible, first those that a budget protects and
+// then by importance. Pods that are leaving anyway are reprieved last and cost nothing. Pure.
+import { nominationRefuser, refuser } from './choose.ts';
+import { aheadOf, nominationOf } from './nominated.ts';
 import type { PodSet } from './pod-set.ts';
 import { selects } from './pod-set.ts';
 import { type Candidate, type Placed, type Scene, without } from './scene.ts';
@@ -16,10 +17,17 @@ export interface Budget {
 
 export interface Preemption {
   readonly node: string;
-  /** The most important first. */
+  /** All pods that have to leave. */
   readonly victims: readonly Placed[];
+  /** Those of them that would otherwise stay, the most important first. */
+  readonly added: readonly Placed[];
   /** How many of them a budget would rather keep. */
   readonly violations: number;
+}
+
+interface SceneWithPods extends Scene {
+  node(name: string): Candidate | undefined;
+  on(node: string): Iterable<Placed>;
 }
 
 /** Nodes that would do, among which one is chosen. */
@@ -28,7 +36,7 @@ const MOST_FOUND = 100;
 /** The node where making others leave costs least; undefined when it would help nowhere. */
 export function cheapest(
   pod: Wanted,
-  scene: Scene & { on(node: string): Iterable<Placed> },
+  scene: SceneWithPods,
   nodes: readonly Candidate[],
   budgets: readonly Budget[],
 ): Preemption | undefined {
@@ -49,23 +57,71 @@ export function victimsOn(
   there: readonly Placed[],
   budgets: readonly Budget[],
 ): Preemption | undefined {
-  const lower = there.filter(({ priority }) => priority < pod.priority);
+  const lower = there.filter(({ priority }) => priority < pod.priority).sort(byImportance);
   if (lower.length === 0) return undefined;
-  const fitsWithout = (away: readonly Placed[]) =>
-    refuser(pod, without(scene, away))({ ...node, used: usedWithout(node.used, away) }) === undefined;
-  if (!fitsWithout(lower)) return undefined;
-  const { kept, free } = byBudget(lower.sort(byImportance), budgets, scene);
-  let away: readonly Placed[] = lower;
-  const letBack = (some: readonly Placed[]) => {
-    for (const one of some) {
-      const fewer = away.filter((other) => other !== one);
-      if (fitsWithout(fewer)) away = fewer;
-    }
-  };
-  letBack(kept);
-  const violations = kept.filter((one) => away.includes(one)).length;
-  letBack(free);
-  return away.length > 0 ? { node: node.name, victims: away, violations } : undefined;
+  const { leaving, others } = departuresOf(pod, scene, node.name, there);
+  const fits = (away: readonly Placed[]) => fitsWithout(pod, scene, node, [...others, ...away]);
+  if (!fits(lower)) return undefined;
+  const staying = lower.filter((one) => !leaving.includes(one));
+  const { kept, free } = byBudget(staying, budgets, scene);
+  const victims = reprieve(lower, [...kept, ...free, ...leaving], fits);
+  const violations = kept.filter((one) => victims.includes(one)).length;
+  const added = staying.filter((one) => victims.includes(one));
+  return victims.length > 0 ? { node: node.name, victims, added, violations } : undefined;
+}
+
+/** True if the pod will fit on its nominated node without further victims. */
+export function isNominationValid(pod: Wanted, scene: SceneWithPods): boolean {
+  return onNominatedNode(pod, scene, (leaving, fits) => fits(leaving)) ?? false;
+}
+
+/** The victims that a valid nomination still needs, possibly none. Undefined if it is not valid. */
+export function remainingVictims(pod: Wanted, scene: SceneWithPods): readonly Placed[] | undefined {
+  return onNominatedNode(pod, scene, (leaving, fits) =>
+    fits(leaving) ? reprieve(leaving, leaving, fits) : undefined,
+  );
+}
+
+type Fits = (away: readonly Placed[]) => boolean;
+
+function onNominatedNode<T>(
+  pod: Wanted,
+  scene: SceneWithPods,
+  decide: (leaving: readonly Placed[], fits: Fits) => T,
+): T | undefined {
+  const node = pod.nominated === undefined ? undefined : scene.node(pod.nominated);
+  if (!node) return undefined;
+  const there = [...scene.on(node.name)];
+  const { leaving, others } = departuresOf(pod, scene, node.name, there);
+  return decide(leaving, (away) => fitsWithout(pod, scene, node, [...others, ...away]));
+}
+
+/**
+ * The pods that leave a node without a new decision. `leaving` have a lower priority, and are in the order of
+ * reprieve: the pod's own victims, those of nominated pods ahead of it, then terminating pods. `others` are victims of
+ * the pods ahead that this one may not preempt.
+ */
+function departuresOf(pod: Wanted, scene: Scene, node: string, there: readonly Placed[]) {
+  const ahead = new Set(aheadOf(pod, scene, node, scene.nominated(node)).flatMap(({ victims }) => victims));
+  const own = new Set(nominationOf(pod, scene)?.victims);
+  const certainty = ({ uid, isEnding }: Placed) => (isEnding ? 3 : ahead.has(uid) ? 2 : own.has(uid) ? 1 : 0);
+  const leaving = there
+    .filter((one) => one.priority < pod.priority && certainty(one) > 0)
+    .sort((left, right) => certainty(left) - certainty(right) || byImportance(left, right));
+  return { leaving, others: there.filter((one) => one.priority >= pod.priority && ahead.has(one.uid)) };
+}
+
+function fitsWithout(pod: Wanted, scene: Scene, node: Candidate, away: readonly Placed[]): boolean {
+  const check = (node.name === pod.nominated ? nominationRefuser : refuser)(pod, without(scene, away));
+  return check({ ...node, used: usedWithout(node.used, away) }) === undefined;
+}
+
+/** What remains of `away` after each pod in `order` has been put back if it can be. */
+function reprieve(away: readonly Placed[], order: readonly Placed[], fits: Fits): readonly Placed[] {
+  return order.reduce((left, one) => {
+    const fewer = left.filter((other) => other !== one);
+    return fits(fewer) ? fewer : left;
+  }, away);
 }
 
 /** Those whose leaving a budget does not allow, and the others. */
@@ -91,11 +147,12 @@ function byImportance(left: Placed, right: Placed): number {
 }
 
 function byCost(left: Preemption, right: Preemption): number {
+  if (left.added.length === 0 || right.added.length === 0) return left.added.length - right.added.length;
   return (
     left.violations - right.violations ||
-    left.victims[0]!.priority - right.victims[0]!.priority ||
+    left.added[0]!.priority - right.added[0]!.priority ||
     sumOf(left) - sumOf(right) ||
-    left.victims.length - right.victims.length ||
+    left.added.length - right.added.length ||
     // The one whose most important victims began last.
     compare(earliest(right), earliest(left)) ||
     compare(left.node, right.node)
@@ -103,11 +160,11 @@ function byCost(left: Preemption, right: Preemption): number {
 }
 
 /** A rank is counted from the lowest there is, so that many of a low rank count for more than none. */
-const sumOf = ({ victims }: Preemption) => victims.reduce((sum, { priority }) => sum + priority + 2 ** 31, 0);
+const sumOf = ({ added }: Preemption) => added.reduce((sum, { priority }) => sum + priority + 2 ** 31, 0);
 
-function earliest({ victims }: Preemption): string {
-  const most = victims[0]!.priority;
-  return victims
+function earliest({ added }: Preemption): string {
+  const most = added[0]!.priority;
+  return added
     .filter(({ priority }) => priority === most)
     .map(({ startTime }) => startTime || '~')
     .sort()[0]!;

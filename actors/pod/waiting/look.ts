@@ -2,8 +2,8 @@
 // their room is thought taken for those behind them. Only looks: nothing is asked of nodes and nothing changes.
 import type { NodeTable } from '../node-table.ts';
 import { refuser } from '../placement/choose.ts';
-import type { Candidate, Nominated, Scene } from '../placement/scene.ts';
-import { victimsOn } from '../placement/victims.ts';
+import { type Candidate, type Nominated, type Scene, sceneOf } from '../placement/scene.ts';
+import { isNominationValid, victimsOn } from '../placement/victims.ts';
 import type { Waiting } from './waiting-pods.ts';
 
 /** A pod that may be woken; `none`: not this one; `all`: they have all been looked at. */
@@ -20,19 +20,9 @@ export class Look {
   constructor(queue: readonly Waiting[], table: NodeTable) {
     this.queue = queue[Symbol.iterator]();
     this.table = table;
-    this.scene = {
-      nodes: { [Symbol.iterator]: () => table.nodes[Symbol.iterator]() },
-      nodeCount: table.nodeCount,
-      count: (set) => table.count(set),
-      ruled: () => table.ruled(),
-      storage: table.storage,
-      usersOf: (claim) => table.usersOf(claim),
-      namespaceLabels: (namespace) => table.namespaceLabels(namespace),
+    this.scene = sceneOf(table, {
       nominated: (node) => [...table.nominated(node), ...(this.taken.get(node) ?? NOBODY)],
-      replicas: (owner) => table.replicas(owner),
-      services: table.services,
-      nodesWithImage: (name) => table.nodesWithImage(name),
-    };
+    });
   }
 
   /** Looks at the next pod; `woken`: those that look for a node already. */
@@ -46,17 +36,18 @@ export class Look {
     return node === undefined || isLooking ? 'none' : pod;
   }
 
-  private take(node: string, { wanted, priority }: Waiting): void {
-    const { uid, requests } = wanted;
-    this.taken.set(node, [...(this.taken.get(node) ?? NOBODY), { uid, priority, requests }]);
+  private take(node: string, { key, wanted }: Waiting): void {
+    if (node === wanted.nominated) return;
+    const taken: Nominated = { ...wanted, key, node, since: Number.POSITIVE_INFINITY, victims: [] };
+    this.taken.set(node, [...(this.taken.get(node) ?? NOBODY), taken]);
   }
 
   /** Where something has changed and the pod would fit, or could make others leave. */
   private chanceOf(pod: Waiting): string | undefined {
     const { where, wanted } = pod;
     const { nominated } = wanted;
-    // The room that was being made for it is gone with its node.
-    if (nominated !== undefined && !this.table.node(nominated)) return nominated;
+    // Its room went to another pod, or the node no longer accepts it.
+    if (nominated !== undefined && !isNominationValid(wanted, this.table)) return nominated;
     if (where === 'everywhere') return this.first(pod, this.table.nodes);
     const nodes = [...(where ?? [])]
       .map((name) => this.table.node(name))

@@ -107,3 +107,20 @@ test('why tells whose leaving would be enough', async () => {
   ]);
   await until(host.stop());
 });
+
+test('the nomination outlasts a node that is slow to release the room', async () => {
+  const { world, host, agent, client, until } = await full();
+  agent.refuse = 'Insufficient cpu';
+  await until(client.create(podNamed('high', asking('3', 'high'))));
+  await world.clock.advance(2_500);
+  expect(statusOf(await until(client.get('pods', 'high'))).nominatedNodeName).toBe('n1');
+  agent.refuse = undefined;
+  await until(client.create(podNamed('replacement', asking('3'))));
+  await world.clock.advance(15_000);
+  const { items } = await until(client.list('pods'));
+  expect(items.map((pod) => `${pod.metadata.name} ${statusOf(pod).phase}`)).toEqual([
+    'high Running',
+    'replacement Pending',
+  ]);
+  await until(host.stop());
+});

@@ -14,14 +14,14 @@ const startedAt = (hour: number) => ({ status: { startTime: `2026-01-01T0${hour}
 function plan(scene: SpecScene, pod: KubeObject) {
   const wanted = wantedOf(pod);
   const { refused } = scene.choose(pod);
-  const { nominated, preemption, words } = planOf(
+  const { nominated, victims, words } = planOf(
     wanted,
     { priority: 0, preemptionPolicy: 'PreemptLowerPriority', ...pod.spec },
     refused,
     scene.table,
     scene.view,
   );
-  return { nominated, victims: preemption?.victims.map(({ uid }) => uid.slice(4)), words };
+  return { nominated, victims: victims?.map(({ uid }) => uid.slice(4)), words };
 }
 
 test('as few as possible, and the least important of them', () => {
@@ -131,7 +131,7 @@ test('while they leave nobody else has to, and their room is kept from pods of n
   scene.show(high);
   expect(plan(scene, high)).toEqual({
     nominated: 'n',
-    victims: undefined,
+    victims: ['b'],
     words: 'not eligible due to a terminating pod on the nominated node.',
   });
   scene.remove(ranked('b', 2, '4'));
@@ -197,7 +197,7 @@ test('room that is being made on a node that is lost meanwhile is not waited for
   scene.bind(ranked('low', 2, '3'), 'other');
   const high = ranked('high', 10, '3', { status: { nominatedNodeName: 'lost' } });
   const words = 'not eligible due to a terminating pod on the nominated node.';
-  expect(plan(scene, high)).toEqual({ nominated: 'lost', victims: undefined, words });
+  expect(plan(scene, high)).toEqual({ nominated: 'lost', victims: ['gone'], words });
   const taints = [{ key: 'node.kubernetes.io/unreachable', effect: 'NoSchedule' }];
   scene.show(nodeObject('lost', { spec: { taints } }));
   expect(plan(scene, high)).toEqual({ nominated: 'other', victims: ['low'], words: undefined });
