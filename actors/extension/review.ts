@@ -64,6 +64,14 @@ function senderOf({ from = '' }: AdmissionRequest): UserInfo {
   return serviceAccountUser('kube-system', `${kind}-controller`);
 }
 
+/** True for a webhook's denial, and for the failure to call one or to apply its patch. */
+export function isWebhookError(error: unknown): boolean {
+  return (
+    error instanceof TroupeError &&
+    /^(Internal error occurred: )?(admission|failed calling) webhook "/.test(error.message)
+  );
+}
+
 export function denial(webhook: string, status: Record<string, unknown> | undefined): TroupeError {
   const code = DENIALS.find((one) => ERRORS[one].http === status?.code) ?? 'BAD_REQUEST';
   const reason = String(status?.message || status?.reason || '').slice(0, MAX_MESSAGE);

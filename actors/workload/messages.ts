@@ -1,8 +1,8 @@
 // The messages of workloads and autoscalers, for the generated reference.
 import type { MessageRow } from '../messages.ts';
 import { MetricsRead, TargetFailed, TargetScaled } from './autoscaler/events.ts';
-import { CronSeen, CronUnmade } from './cron/events.ts';
-import { DeploymentCollided, DeploymentSeen } from './deployment/events.ts';
+import { CronRefused, CronSeen, CronUnmade } from './cron/events.ts';
+import { DeploymentCollided, DeploymentRefused, DeploymentSeen } from './deployment/events.ts';
 import { JobSeen, JobUnmade } from './job/events.ts';
 import { SetCounted, SetOrdered, SetUnmade } from './set/events.ts';
 import { PodsSeen, PodsUnmade } from './upkeep/events.ts';
@@ -32,6 +32,12 @@ export const WORKLOAD_MAIL_MESSAGES: readonly MessageRow[] = [
     body: DeploymentCollided,
   },
   {
+    subject: toDeployment,
+    from: 'itself',
+    about: 'The API refused the next ReplicaSet.',
+    body: DeploymentRefused,
+  },
+  {
     subject: toDaemonSet,
     from: 'its reconcile step',
     about: 'The nodes and the owned pods.',
@@ -43,7 +49,13 @@ export const WORKLOAD_MAIL_MESSAGES: readonly MessageRow[] = [
   { subject: toStatefulSet, from: 'its reconcile step', about: 'The owned pods.', body: PodsSeen },
   { subject: toStatefulSet, from: 'itself', about: 'Requested pods could not be created.', body: PodsUnmade },
   { subject: toCronJob, from: 'its reconcile step', about: 'The owned Jobs.', body: CronSeen },
-  { subject: toCronJob, from: 'itself', about: 'The requested Job could not be created.', body: CronUnmade },
+  {
+    subject: toCronJob,
+    from: 'itself',
+    about: 'The name of the requested Job is or was taken.',
+    body: CronUnmade,
+  },
+  { subject: toCronJob, from: 'itself', about: 'The API refused the requested Job.', body: CronRefused },
   { subject: toAutoscaler, from: 'itself', about: 'The replicas that each metric needs.', body: MetricsRead },
   { subject: toAutoscaler, from: 'itself', about: 'The target was scaled.', body: TargetScaled },
   {

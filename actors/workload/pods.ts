@@ -4,12 +4,9 @@ import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { controlledBy } from '../../schemas/owner.ts';
 import type { PodTemplate } from '../../schemas/workload/pod-template.ts';
-import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
+import type { EffectScope, PerformEffect } from '../kernel/registry/definition.ts';
 import { inBatches } from './batches.ts';
-import { isNamespaceEnding } from './namespace.ts';
-
-/** Nobody knows what has become of it: it is asked for again later. */
-export const UNKNOWN = ['TIMEOUT', 'UNAVAILABLE', 'UNSURE', 'INTERNAL', 'STALE_FENCE'] as const;
+import { tryCreate, UNKNOWN } from './create.ts';
 
 /** Names of pods that are not to be, and why, where that is a fault. */
 export interface Unmade {
@@ -24,22 +21,23 @@ export async function makePods(
   scope: EffectScope,
   attemptOf?: (name: string) => string,
 ): Promise<Unmade | undefined> {
-  if (names.length === 0 || isNamespaceEnding(scope)) return undefined;
   const unmade: string[] = [];
   let message: string | undefined;
   await inBatches(scope, names, async (name) => {
-    try {
-      // With an identity of its own it is made once, even when it is gone again by the time it is asked for again.
+    const creation = await tryCreate(scope, async () => {
       const event = { type: 'object.create', body: await bodyOf(name) };
+      // The request ID prevents a second creation, even if the pod was deleted in between.
       await scope.ask(podId(scope, name), event, { id: `${scope.uid}/${attemptOf?.(name) ?? name}` });
+    });
+    if (creation.outcome === 'created')
       scope.note({ type: 'Normal', reason: 'SuccessfulCreate', message: `Created pod: ${name}` });
-    } catch (error) {
-      if (hasCode(error, ...UNKNOWN)) return;
-      unmade.push(name);
-      // It has been and is gone, or the name is somebody else's: another one is drawn.
-      const isAnotherDrawn = hasCode(error, 'CONFLICT') || (!attemptOf && hasCode(error, 'ALREADY_EXISTS'));
-      if (!isAnotherDrawn) message ??= (error as TroupeError).message;
-    }
+    else if (creation.outcome !== 'unknown') unmade.push(name);
+    const isRefused =
+      creation.outcome === 'refused' || (creation.outcome === 'exists' && attemptOf !== undefined);
+    if (!isRefused || message !== undefined) return;
+    message = creation.message;
+    if (!('isTerminating' in creation))
+      scope.note({ type: 'Warning', reason: 'FailedCreate', message: `Error creating: ${message}` });
   });
   return unmade.length === 0 ? undefined : { names: unmade, ...(message !== undefined && { message }) };
 }
@@ -85,10 +83,6 @@ export const end: PerformEffect = async ({ pods }: { pods: Readonly<Record<strin
 
 export function podId({ self }: Pick<EffectScope, 'self'>, name: string) {
   return { plural: 'pods', namespace: self.namespace, name };
-}
-
-export function failedCreate(message: string): Occurrence {
-  return { type: 'Warning', reason: 'FailedCreate', message: `Error creating: ${message}` };
 }
 
 /** The entries of `now` that `before` does not have. */

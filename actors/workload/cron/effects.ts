@@ -1,14 +1,13 @@
 // What a CronJob does in the world: it has Jobs made and has old ones go. Each may be repeated without harm; none
 // decides anything.
-import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
+import { hasCode } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { CronJob } from '../../../schemas/workload/cron-job.ts';
 import { SCHEDULED } from '../../../schemas/workload/notes.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
-import { isNamespaceEnding } from '../namespace.ts';
-import { UNKNOWN } from '../pods.ts';
+import { tryCreate, UNKNOWN } from '../create.ts';
 import type { CronContext } from './plan.ts';
 
 const jobId = ({ self }: EffectScope, name: string) => ({ plural: 'jobs', namespace: self.namespace, name });
@@ -17,19 +16,21 @@ const make: PerformEffect = async (
   { making: name, madeFor = 0 }: Pick<CronContext, 'making' | 'madeFor'>,
   scope,
 ) => {
-  if (name === undefined || isNamespaceEnding(scope)) return undefined;
+  if (name === undefined) return undefined;
   const body = jobFor(scope.object as CronJob, name, madeFor);
-  try {
-    // With an identity of its own it is made once, even when it is gone again by the time it is asked for again.
-    await scope.ask(jobId(scope, name), { type: 'object.create', body }, { id: `${scope.uid}/${name}` });
+  // The request ID prevents a second creation, even if the Job was deleted in between.
+  const how = { id: `${scope.uid}/${name}` };
+  const creation = await tryCreate(scope, () =>
+    scope.ask(jobId(scope, name), { type: 'object.create', body }, how),
+  );
+  const { outcome } = creation;
+  if (outcome === 'created')
     scope.note({ type: 'Normal', reason: 'SuccessfulCreate', message: `Created job ${name}` });
-  } catch (error) {
-    if (hasCode(error, 'CONFLICT', 'ALREADY_EXISTS')) return { type: 'cronjob.unmade', name };
-    if (hasCode(error, ...UNKNOWN)) return undefined;
-    const message = `Error creating job: ${(error as TroupeError).message}`;
-    scope.note({ type: 'Warning', reason: 'FailedCreate', message });
-  }
-  return undefined;
+  if (outcome === 'exists' || outcome === 'deleted') return { type: 'cronjob.unmade', name };
+  if (outcome !== 'refused') return undefined;
+  const message = `Error creating job: ${creation.message}`;
+  if (!creation.isTerminating) scope.note({ type: 'Warning', reason: 'FailedCreate', message });
+  return { type: 'cronjob.refused', name };
 };
 
 const end: PerformEffect = async ({ jobs }: { jobs: CronContext['ending'] }, scope) => {

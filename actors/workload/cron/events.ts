@@ -32,6 +32,8 @@ export type CronSeen = t.TypeOf<typeof CronSeen>;
 export const CronUnmade = t.type({ type: t.literal('cronjob.unmade'), name: t.string }, 'CronUnmade');
 export type CronUnmade = t.TypeOf<typeof CronUnmade>;
 
-export const CronTold = t.union([CronSeen, CronUnmade]);
+export const CronRefused = t.type({ type: t.literal('cronjob.refused'), name: t.string }, 'CronRefused');
+
+export const CronTold = t.union([CronSeen, CronUnmade, CronRefused]);
 
 export type CronEvent = t.TypeOf<typeof CronTold> | { readonly type: 'cronjob.due' };

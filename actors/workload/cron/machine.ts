@@ -6,6 +6,7 @@ import {
   machineTypes,
   transitionsBetween,
 } from '../../kernel/registry/machine-types.ts';
+import { refusedAgain } from '../back-off.ts';
 import { REPEAT_MS } from '../batches.ts';
 import type { CronEvent } from './events.ts';
 import { type CronContext, dueAt, isNews, planOf } from './plan.ts';
@@ -44,7 +45,7 @@ export const cronJobMachine = setup({
       target: '.syncing',
       actions: enqueueActions(({ context, event, enqueue }) => {
         const after = planOf(context, event, event.at);
-        enqueue.assign({ making: undefined, ...after });
+        enqueue.assign({ making: undefined, refusal: undefined, ...after });
         enqueue('setTimer');
         if (after.madeFor !== context.madeFor)
           enqueue({ type: 'announce', params: { fact: 'scheduled', job: after.making } });
@@ -65,7 +66,14 @@ export const cronJobMachine = setup({
       on: {
         'cronjob.unmade': {
           guard: ({ context, event }) => event.name === context.making,
-          actions: assign({ making: undefined }),
+          actions: assign({ making: undefined, refusal: undefined }),
+        },
+        'cronjob.refused': {
+          guard: ({ context, event }) => event.name === context.making,
+          actions: assign(({ context, event }) => ({
+            making: undefined,
+            refusal: refusedAgain(context.refusal, event.at),
+          })),
         },
       },
     },

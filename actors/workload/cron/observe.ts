@@ -5,12 +5,15 @@ import { INSTANTIATE } from '../../../schemas/workload/notes.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
+import { requeueAfter } from '../back-off.ts';
 import type { CronSeen, RunSeen } from './events.ts';
 import type { CronContext } from './plan.ts';
 
 export const jobSummary = summarize(knownJob);
 
-export function observeJobs({ context, owned, view }: ObserveScope<CronContext>): CronSeen {
+export function observeJobs(scope: ObserveScope<CronContext>): CronSeen {
+  const { context, owned, view } = scope;
+  requeueAfter(context.refusal, scope);
   const { uid = '', generation = 1 } = context.object.metadata;
   return {
     type: 'cronjob.seen',

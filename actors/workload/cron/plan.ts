@@ -7,6 +7,7 @@
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { CronJob, CronJobSpec } from '../../../schemas/workload/cron-job.ts';
 import { lastTime, nextTime } from '../../../schemas/workload/schedule.ts';
+import { type Refusal, retryAt } from '../back-off.ts';
 import type { CronSeen, RunSeen } from './events.ts';
 
 export interface CronContext {
@@ -15,6 +16,8 @@ export interface CronContext {
   readonly madeFor?: number;
   /** The Job that was asked for and that no view has shown yet. */
   readonly making?: string;
+  /** Set while the API refuses the Job for `madeFor`. */
+  readonly refusal?: Refusal;
   /** Uids, by name, of Jobs that are to go. */
   readonly ending: Readonly<Record<string, string>>;
   /** Jobs that run. */
@@ -40,7 +43,10 @@ export function planOf(before: CronContext, seen: CronSeen, at: number): CronCon
   // The clock of the host that was woken may be ahead of this one.
   const now = Math.max(at, wokenAt);
   const due = isBusy && spec!.concurrencyPolicy === 'Forbid' ? undefined : dueTime(before, now);
-  const making = due === undefined ? asked : nameFor(due);
+  const refusal = jobs.some(({ name }) => name === nameFor(madeFor ?? 0)) ? undefined : before.refusal;
+  const retried = refusal && isRetryDue(before, refusal, seen, at) ? madeFor : undefined;
+  const time = due ?? retried;
+  const making = time === undefined ? asked : nameFor(time);
   const newest = due ?? madeFor;
   const replaced =
     spec!.concurrencyPolicy === 'Replace' ? active.filter(({ name }) => name !== nameFor(newest ?? 0)) : [];
@@ -52,6 +58,7 @@ export function planOf(before: CronContext, seen: CronSeen, at: number): CronCon
     object,
     ...(newest !== undefined && { madeFor: newest }),
     ...(making !== undefined && { making }),
+    ...(refusal && { refusal }),
     ending: Object.fromEntries([...surplusOf(jobs, spec!), ...replaced].map(({ name, uid }) => [name, uid])),
     active: active.map(({ name, uid }) => ({ name, uid })),
     ...(lastSuccess > 0 && { succeededAt: lastSuccess }),
@@ -59,6 +66,18 @@ export function planOf(before: CronContext, seen: CronSeen, at: number): CronCon
     seenAt: seen.revision,
     generation: seen.generation,
   };
+}
+
+/** A refused Job is retried after the back-off or a change of the spec, but not past its starting deadline. */
+function isRetryDue(
+  { object, madeFor = 0, generation }: CronContext,
+  refusal: Refusal,
+  seen: CronSeen,
+  at: number,
+): boolean {
+  const { suspend, startingDeadlineSeconds = Number.POSITIVE_INFINITY } = object.spec!;
+  if (suspend || at > madeFor + startingDeadlineSeconds * 1_000) return false;
+  return at >= retryAt(refusal) || seen.generation !== generation;
 }
 
 /** The last time that has come and that no Job was made for. */

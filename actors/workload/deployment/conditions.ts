@@ -37,9 +37,12 @@ export interface Course {
   readonly is: Sums;
   /** Why a set cannot make its pods. */
   readonly failure: string | undefined;
+  /** Why the ReplicaSet of the newest template cannot be created. */
+  readonly refusal?: string;
   readonly at: number;
 }
 
+export const CREATE_ERROR = 'ReplicaSetCreateError';
 const AVAILABLE = 'NewReplicaSetAvailable';
 export const OVERDUE = 'ProgressDeadlineExceeded';
 const PAUSED = 'DeploymentPaused';
@@ -66,7 +69,8 @@ export function conditionsAfter(before: readonly Condition[], course: Course): C
 /** When it is to be said that there was no progress for too long; undefined: it is done, paused, or has been said. */
 export function overdueAt(conditions: readonly Condition[], spec: DeploymentSpec): number | undefined {
   const condition = conditions.find(({ type }) => type === 'Progressing');
-  if (!condition || spec.paused || [AVAILABLE, OVERDUE, PAUSED].includes(condition.reason)) return undefined;
+  if (!condition || spec.paused || [AVAILABLE, OVERDUE, PAUSED, CREATE_ERROR].includes(condition.reason))
+    return undefined;
   return condition.updatedAt + (spec.progressDeadlineSeconds ?? 600) * 1_000;
 }
 
@@ -83,14 +87,18 @@ function availability(former: Condition | undefined, { spec, is, at }: Course): 
 }
 
 function progress(former: Condition | undefined, course: Course): Condition | undefined {
-  const { spec, set, isMade, was, is, at } = course;
+  const { spec, set, isMade, was, is, refusal, at } = course;
   const { replicas = 1, progressDeadlineSeconds = 600, paused } = spec;
   if (progressDeadlineSeconds === NEVER_SECONDS) return undefined;
   const say = (status: Condition['status'], reason: string, message: string, isNews = false) =>
     said(former, { type: 'Progressing', status, reason, message }, at, isNews);
   if (paused) return former?.reason === OVERDUE ? former : say('Unknown', PAUSED, 'Deployment is paused');
   if (former?.reason === PAUSED) return say('Unknown', 'DeploymentResumed', 'Deployment is resumed');
-  if (set === undefined) return former;
+  if (refusal !== undefined) return say('False', CREATE_ERROR, refusal);
+  if (set === undefined) {
+    const isOverdue = former && at >= (overdueAt([former], spec) ?? Number.POSITIVE_INFINITY);
+    return isOverdue ? say('False', OVERDUE, 'Deployment has timed out progressing.') : former;
+  }
   if (isMade) return say('True', 'NewReplicaSetCreated', `Created new replica set "${set}"`, true);
   const isDone = former?.reason === AVAILABLE && is.replicas === is.updated;
   if (isDone) return former;
@@ -103,7 +111,7 @@ function progress(former: Condition | undefined, course: Course): Condition | un
     is.ready > was.ready ||
     is.available > was.available;
   // After one that was done another one begins.
-  if (!former || isMoving || former.reason === AVAILABLE) {
+  if (!former || isMoving || [AVAILABLE, CREATE_ERROR].includes(former.reason)) {
     return say('True', 'ReplicaSetUpdated', `ReplicaSet "${set}" is progressing.`, true);
   }
   if (former.reason === OVERDUE || at < former.updatedAt + progressDeadlineSeconds * 1_000) return former;

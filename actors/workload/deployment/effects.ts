@@ -2,7 +2,7 @@
 // repeated without harm; none decides anything.
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
-import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
+import { hasCode } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
@@ -10,7 +10,8 @@ import { notesOf, REVISION } from '../../../schemas/workload/notes.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
-import { isNamespaceEnding } from '../namespace.ts';
+import { tryCreate } from '../create.ts';
+import { CREATE_ERROR } from './conditions.ts';
 import type { DeploymentContext, Order } from './plan.ts';
 import { setFor, sizeNotes, textOf } from './template.ts';
 
@@ -24,22 +25,21 @@ const setId = ({ self }: EffectScope, name: string) => ({
 });
 
 const make: PerformEffect = async ({ making }: Pick<DeploymentContext, 'making'>, scope) => {
-  if (!making || isNamespaceEnding(scope)) return undefined;
+  if (!making) return undefined;
   const deployment = scope.object as Deployment;
   const body = setFor(deployment, making.hash, making.revision);
   const { name } = body.metadata;
-  try {
-    await scope.ask(setId(scope, name), { type: 'object.create', body });
-  } catch (error) {
-    if (hasCode(error, ...PASSING)) return undefined;
-    if (hasCode(error, 'ALREADY_EXISTS')) {
-      const isOurs = await isMade(scope, name, deployment.spec!.template);
-      return isOurs ? undefined : { type: 'deployment.collided', name };
-    }
-    const message = `Failed to create new replica set "${name}": ${(error as TroupeError).message}`;
-    scope.note({ type: 'Warning', reason: 'ReplicaSetCreateError', message });
+  const creation = await tryCreate(scope, () =>
+    scope.ask(setId(scope, name), { type: 'object.create', body }),
+  );
+  if (creation.outcome === 'exists') {
+    const isOurs = await isMade(scope, name, deployment.spec!.template);
+    return isOurs ? undefined : { type: 'deployment.collided', name };
   }
-  return undefined;
+  if (creation.outcome !== 'refused') return undefined;
+  const message = `Failed to create new replica set "${name}": ${creation.message}`;
+  if (!creation.isTerminating) scope.note({ type: 'Warning', reason: CREATE_ERROR, message });
+  return { type: 'deployment.refused', name, message };
 };
 
 /** The view may not show yet what an earlier attempt has made. */

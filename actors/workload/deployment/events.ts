@@ -48,6 +48,11 @@ export const DeploymentCollided = t.type(
   'DeploymentCollided',
 );
 
-export const DeploymentTold = t.union([DeploymentSeen, DeploymentCollided]);
+export const DeploymentRefused = t.type(
+  { type: t.literal('deployment.refused'), name: t.string, message: t.string },
+  'DeploymentRefused',
+);
+
+export const DeploymentTold = t.union([DeploymentSeen, DeploymentCollided, DeploymentRefused]);
 
 export type DeploymentEvent = t.TypeOf<typeof DeploymentTold> | { readonly type: 'deployment.overdue' };

@@ -8,6 +8,7 @@ import {
   machineTypes,
   transitionsBetween,
 } from '../../kernel/registry/machine-types.ts';
+import { refusedAgain } from '../back-off.ts';
 import { REPEAT_MS } from '../batches.ts';
 import { rolloutComplete } from '../rollout.ts';
 import { conditionsAfter, NO_SUMS, OVERDUE, overdueAt } from './conditions.ts';
@@ -28,6 +29,10 @@ export function stateFor(context: DeploymentContext): DeploymentState {
   return isComplete && generation === object.metadata.generation ? 'available' : 'progressing';
 }
 
+function isBeingCreated({ object, making }: DeploymentContext, name: string): boolean {
+  return `${object.metadata.name}-${making?.hash}` === name;
+}
+
 export const deploymentMachine = setup({
   types: machineTypes<DeploymentContext, DeploymentEvent>(),
   actions: {
@@ -41,9 +46,17 @@ export const deploymentMachine = setup({
       enqueue.cancel(type);
       if (dueAt !== undefined) enqueue.raise({ type, at }, { id: type, delay: Math.max(0, dueAt - at) });
     }),
-    checkProgress: assign(({ context: { object, conditions, sums, newest }, event }) => {
+    checkProgress: assign(({ context: { object, conditions, sums, newest, refusal }, event }) => {
       const failure = conditions.find(({ type }) => type === 'ReplicaFailure')?.message;
-      const course = { set: newest, isMade: false, was: sums, is: sums, failure, at: event.at };
+      const course = {
+        set: newest,
+        isMade: false,
+        was: sums,
+        is: sums,
+        failure,
+        refusal: refusal?.message,
+        at: event.at,
+      };
       return { conditions: conditionsAfter(conditions, { spec: object.spec!, ...course }) };
     }),
   },
@@ -67,7 +80,7 @@ export const deploymentMachine = setup({
       guard: ({ context, event }) => isNews(context, event, event.at),
       actions: enqueueActions(({ context, event, enqueue }) => {
         const { context: after, orders } = planOf(context, event, event.at);
-        enqueue.assign({ making: undefined, newest: undefined, ...after });
+        enqueue.assign({ making: undefined, newest: undefined, refusal: undefined, ...after });
         enqueue('setProgressDeadline');
         // Entering `scaling` requests all outstanding work. Within it, only the new work is requested.
         if (stateFor(context) !== 'scaling') return;
@@ -93,9 +106,15 @@ export const deploymentMachine = setup({
       after: { [REPEAT_MS]: { target: 'scaling', reenter: true } },
       on: {
         'deployment.collided': {
-          guard: ({ context, event }) =>
-            `${context.object.metadata.name}-${context.making?.hash}` === event.name,
+          guard: ({ context, event }) => isBeingCreated(context, event.name),
           actions: assign(({ context }) => ({ collisions: context.collisions + 1, making: undefined })),
+        },
+        'deployment.refused': {
+          guard: ({ context, event }) => isBeingCreated(context, event.name),
+          actions: assign(({ context, event: { message, at } }) => ({
+            making: undefined,
+            refusal: { ...refusedAgain(context.refusal, at), message },
+          })),
         },
       },
     },

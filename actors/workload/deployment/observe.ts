@@ -7,6 +7,7 @@ import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
 import { stateOf } from '../../kernel/store/record.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
+import { requeueAfter } from '../back-off.ts';
 import type { SetContext } from '../set/plan.ts';
 import type { DeploymentSeen, SetSeen } from './events.ts';
 import type { DeploymentContext } from './plan.ts';
@@ -26,6 +27,7 @@ export const adoption = new Adoption(replicaSetKind, setSummary);
 export function observeSets(
   scope: ObserveScope<DeploymentContext>,
 ): DeploymentSeen | DependentsOutdated | undefined {
+  requeueAfter(scope.context.refusal, scope);
   const owned = scope.owned(replicaSetKind);
   return adoption.observe(scope, owned) ?? setsSeen(scope, owned.map(setSummary));
 }

@@ -8,6 +8,7 @@
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
 import { REVISION } from '../../../schemas/workload/notes.ts';
+import { type Refusal, retryAt } from '../back-off.ts';
 import type { RolloutContext } from '../rollout.ts';
 import { type Condition, conditionsAfter, type Sums } from './conditions.ts';
 import type { DeploymentSeen, SetSeen } from './events.ts';
@@ -38,6 +39,8 @@ export interface DeploymentContext extends RolloutContext {
   readonly orders: Readonly<Record<string, Order>>;
   /** The ReplicaSet that is to be made. */
   readonly making?: { readonly hash: string; readonly revision: number };
+  /** Set while the API refuses that ReplicaSet. */
+  readonly refusal?: Refusal & { readonly message: string };
   /** Uids, by name, of sets that are to go. */
   readonly ending: Readonly<Record<string, string>>;
   /** Names of sets that were somebody else's. */
@@ -68,6 +71,8 @@ export function planOf(before: DeploymentContext, seen: DeploymentSeen, at: numb
   const { orders, number } = ordersFor(before, sets, revision);
   const isOrdered = ({ name }: SetSeen) => Object.hasOwn(orders, name);
   const sums = sumsOf(sets);
+  // A changed spec may be accepted, so it is tried at once.
+  const refusal = fresh || seen.generation !== before.generation ? undefined : before.refusal;
   const course = {
     spec: spec!,
     set: fresh?.name,
@@ -75,14 +80,16 @@ export function planOf(before: DeploymentContext, seen: DeploymentSeen, at: numb
     was: before.sums,
     is: sums,
     failure: fresh?.failure ?? sets.find(({ failure }) => failure !== undefined)?.failure,
+    refusal: refusal?.message,
     at,
   };
   const still = sets.filter((set) => !isObeyed(set, before.orders[set.name]) && !isOrdered(set));
   const mayMake = !spec!.paused && (spec!.strategy?.type !== 'Recreate' || sets.every(isEmpty));
   // Names of its sets may have been somebody else's.
   const attempt = before.collisions > 0 ? String(before.collisions) : '';
-  const making = !fresh && mayMake && { hash: hashFor(spec!.template, attempt), revision };
-  const { making: _made, newest: _former, ...rest } = before;
+  const isBackingOff = refusal !== undefined && at < retryAt(refusal);
+  const making = !fresh && mayMake && !isBackingOff && { hash: hashFor(spec!.template, attempt), revision };
+  const { making: _made, newest: _former, refusal: _refused, ...rest } = before;
   const annotations = { ...metadata.annotations, [REVISION]: String(revision) };
   const isNumbered = fresh === undefined || metadata.annotations?.[REVISION] === annotations[REVISION];
   const context: DeploymentContext = {
@@ -91,6 +98,7 @@ export function planOf(before: DeploymentContext, seen: DeploymentSeen, at: numb
     number,
     orders: { ...Object.fromEntries(still.map(({ name }) => [name, before.orders[name]!])), ...orders },
     ...(making && { making }),
+    ...(refusal && { refusal }),
     ...(fresh && { newest: fresh.name }),
     ending: surplusOf(sets, before),
     sums,

@@ -9,7 +9,8 @@ import { JOB_TRACKING, withoutTracking } from '../../../schemas/workload/notes.t
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
 import { inBatches } from '../batches.ts';
-import { end, makePods, podId, UNKNOWN } from '../pods.ts';
+import { UNKNOWN } from '../create.ts';
+import { end, makePods, podId } from '../pods.ts';
 import type { Drawn } from './count.ts';
 import { podFrom } from './pod.ts';
 

@@ -4,15 +4,15 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import { type Job, labelsOfJob } from '../../../schemas/workload/job.ts';
 import { JOB_UID } from '../../../schemas/workload/notes.ts';
-import { backOff } from '../../kernel/limits.ts';
 import {
   effect,
   kernelEffects,
   machineTypes,
   transitionsBetween,
 } from '../../kernel/registry/machine-types.ts';
+import { retryDelayMs } from '../back-off.ts';
 import { REPEAT_MS } from '../batches.ts';
-import { addedTo, failedCreate } from '../pods.ts';
+import { addedTo } from '../pods.ts';
 import { endOf, newsOf, OVERDUE } from './conditions.ts';
 import type { Drawn } from './count.ts';
 import type { JobEvent } from './events.ts';
@@ -20,10 +20,6 @@ import { JOB_TIMERS } from './events.ts';
 import { isNews, type JobContext, planOf } from './plan.ts';
 
 type Uids = Readonly<Record<string, string>>;
-
-/** After pods could not be made; doubled with each further time, never over the second. */
-const FIRST_RETRY_MS = 1_000;
-const MOST_RETRY_MS = 300_000;
 
 const STATES = ['scaling', 'running', 'suspended', 'complete', 'failed'] as const;
 type JobState = (typeof STATES)[number];
@@ -115,9 +111,8 @@ export const jobMachine = setup({
             const making = context.making.filter((name) => !names.includes(name));
             enqueue.assign({ pods: Object.fromEntries(pods), making });
             if (message === undefined) return;
-            const until = at + backOff(refusals, FIRST_RETRY_MS, MOST_RETRY_MS);
+            const until = at + retryDelayMs(refusals + 1);
             enqueue.assign({ refusals: refusals + 1, heldUntil: Math.max(heldUntil, until) });
-            enqueue({ type: 'note', params: failedCreate(message) });
             enqueue('setTimers');
           }),
         },

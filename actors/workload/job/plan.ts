@@ -14,6 +14,7 @@ import { sameJson } from '../../../schemas/same-json.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
 import { backOff } from '../../kernel/limits.ts';
+import { AT_ONCE, creatable } from '../back-off.ts';
 import { type Condition, conditionsAfter, type Target, targetOf } from './conditions.ts';
 import { type Counts, countsAfter, type Drawn } from './count.ts';
 import type { JobSeen, PodSeen } from './events.ts';
@@ -48,8 +49,6 @@ export interface JobContext extends Counts {
 /** After a pod has failed; doubled with each further one in a row, never over the second: Kubernetes' numbers. */
 const FIRST_DELAY_MS = 10_000;
 const MOST_DELAY_MS = 360_000;
-/** Creations, and deletions, that may be outstanding. A change of the spec never waits behind more than these. */
-const AT_ONCE = 500;
 
 export function planOf(before: JobContext, seen: JobSeen, at: number): JobContext {
   const { object } = before;
@@ -70,8 +69,10 @@ export function planOf(before: JobContext, seen: JobSeen, at: number): JobContex
   const heldUntil = heldAfter(before, counts, at);
   // Where a pod is made up for only when it has ended, one on its way out still has its place.
   const placed = active + leaving.filter(isOpen).length;
-  const creatable = before.refusals > 0 ? 1 : AT_ONCE - making.length;
-  const missing = heldUntil !== undefined ? 0 : Math.min(wanted - placed, creatable);
+  const refusals =
+    before.making.length > 0 && making.length === 0 && heldUntil === undefined ? 0 : before.refusals;
+  const missing =
+    heldUntil !== undefined ? 0 : Math.min(wanted - placed, creatable(making.length, refusals > 0));
   const fresh = draw({ ...before, ...counts }, missing, spec);
   const conditions = conditionsAfter(before.conditions, { target, isFinished, suspend: spec.suspend, at });
   const isResumed = isSuspended(before.conditions) && !isSuspended(conditions);
@@ -89,7 +90,7 @@ export function planOf(before: JobContext, seen: JobSeen, at: number): JobContex
       ready: staying.filter(({ ready }) => ready).length,
       terminating: leaving.length,
     },
-    refusals: before.making.length > 0 && making.length === 0 ? 0 : before.refusals,
+    refusals,
     ...(heldUntil !== undefined && { heldUntil }),
     ...(startedAt !== undefined && { startedAt }),
     ...(target && { target }),

@@ -1,18 +1,17 @@
 // The decisions of a ReplicaSet: it creates the pods that are missing and deletes those that are too many.
 
 import { assign, enqueueActions, setup } from 'xstate';
-import { backOff } from '../../kernel/limits.ts';
 import {
   effect,
   kernelEffects,
   machineTypes,
   transitionsBetween,
 } from '../../kernel/registry/machine-types.ts';
+import { retryDelayMs } from '../back-off.ts';
 import { REPEAT_MS } from '../batches.ts';
-import { failedCreate } from '../pods.ts';
 import type { SetEvent } from './events.ts';
 import { isOrder, obeyed } from './orders.ts';
-import { FIRST_RETRY_MS, isNews, MOST_RETRY_MS, NOT_COUNTED, planOf, type SetContext } from './plan.ts';
+import { isNews, NOT_COUNTED, planOf, type SetContext } from './plan.ts';
 
 const STATES = ['scaling', 'progressing', 'available', 'failing'] as const;
 type SetState = (typeof STATES)[number];
@@ -79,9 +78,8 @@ export const replicaSetMachine = setup({
               attempts: attempts + 1,
               isHeldBack: true,
             });
-            const delay = backOff(attempts, FIRST_RETRY_MS, MOST_RETRY_MS);
+            const delay = retryDelayMs(attempts + 1);
             enqueue.raise({ type: 'replicaset.again', at }, { id: 'replicaset.again', delay });
-            enqueue({ type: 'note', params: failedCreate(message) });
           }),
         },
       },

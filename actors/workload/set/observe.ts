@@ -7,11 +7,11 @@ import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { controlledEntries } from '../../kernel/dispatch/relations.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { DependentsOutdated } from '../../kernel/dispatch/writes.ts';
-import { backOff } from '../../kernel/limits.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { Adoption } from '../adoption.ts';
+import { retryDelayMs } from '../back-off.ts';
 import type { SetCounted } from './events.ts';
-import { FIRST_RETRY_MS, MOST_RETRY_MS, type SetContext } from './plan.ts';
+import type { SetContext } from './plan.ts';
 import { type KnownPod, ranked } from './ranking.ts';
 
 const COST = 'controller.kubernetes.io/pod-deletion-cost';
@@ -74,7 +74,7 @@ function count(scope: ObserveScope<SetContext>, mine: readonly KnownPod[]): SetC
 function heldUpMs(pods: readonly KnownPod[], wanted: number, now: number): number {
   const failed = pods.filter(({ hasFailed, createdAt }) => hasFailed && now - createdAt < FAILED_OF_LATE_MS);
   if (failed.length <= wanted) return 0;
-  const waitMs = backOff(failed.length - wanted - 1, FIRST_RETRY_MS, MOST_RETRY_MS);
+  const waitMs = retryDelayMs(failed.length - wanted);
   return Math.max(0, Math.max(...failed.map(({ createdAt }) => createdAt)) + waitMs - now);
 }
 

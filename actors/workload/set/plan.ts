@@ -8,6 +8,7 @@
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
 import { generatedName } from '../../kernel/api/naming.ts';
+import { AT_ONCE, creatable } from '../back-off.ts';
 import type { Member, SetCounted } from './events.ts';
 
 export interface Tally {
@@ -51,14 +52,6 @@ export const NOT_COUNTED: Tally = {
   terminating: 0,
 };
 
-/** After a failure; doubled with each further one, never over the second. */
-export const FIRST_RETRY_MS = 1_000;
-export const MOST_RETRY_MS = 300_000;
-/** Creations, and deletions, that may be outstanding. A change of the spec never waits behind more than these. */
-const AT_ONCE = 500;
-/** After a failure one is tried, before all the others fail as well. */
-const TRIED = 1;
-
 export interface Plan {
   readonly context: SetContext;
   /** Names of pods to be made. */
@@ -82,10 +75,13 @@ export function planOf(
   const deletable = Math.max(0, AT_ONCE - ending.length);
   const end = staying.slice(0, Math.min(surplus, deletable)).map(({ name, uid }) => [name, uid] as const);
   const missing = Math.max(0, wanted - members.length - making.length);
-  const isMended = missing === 0 || (before.making.length > 0 && making.length === 0 && !before.isHeldBack);
-  const { failure: former, attempts: failed, isHeldBack, ...rest } = before;
+  const { failure: former, attempts: failed, isHeldBack: wasHeldBack, ...rest } = before;
+  // A changed spec may be accepted, so it is tried at once.
+  const isHeldBack = generation === before.tally.generation ? wasHeldBack : undefined;
+  const hasRetrySucceeded = making.length < before.making.length && !wasHeldBack;
+  const isMended = members.length >= wanted || hasRetrySucceeded;
   const failure = isMended ? undefined : former;
-  const most = isHeldBack || failing ? 0 : failure ? TRIED : AT_ONCE - making.length;
+  const most = isHeldBack || failing ? 0 : creatable(making.length, failure !== undefined);
   const { names: make, drawn } = draw(
     before,
     Math.min(missing, most),

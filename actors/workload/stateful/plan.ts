@@ -11,10 +11,11 @@
 import { shareOf } from '../../../schemas/share.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import type { StatefulSet, StatefulSetSpec } from '../../../schemas/workload/stateful-set.ts';
+import { AT_ONCE } from '../back-off.ts';
 import type { PodSeen, PodsSeen } from '../upkeep/events.ts';
 import { templateHash } from '../upkeep/hash.ts';
 import type { Strategy } from '../upkeep/machine.ts';
-import { AT_ONCE, Look, NOTHING_YET, type Plan, type UpkeepContext } from '../upkeep/plan.ts';
+import { Look, NOTHING_YET, type Plan, type UpkeepContext } from '../upkeep/plan.ts';
 import { ordinalOf } from './pod.ts';
 
 /** A pod that is asked for: `number` tells it from others that had its name. */

@@ -8,8 +8,9 @@ import {
 } from '../../kernel/registry/machine-types.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
 import type { RecordUpgrade } from '../../kernel/store/record.ts';
+import { refusedAgain } from '../back-off.ts';
 import { REPEAT_MS } from '../batches.ts';
-import { addedTo, failedCreate } from '../pods.ts';
+import { addedTo } from '../pods.ts';
 import { rolloutComplete } from '../rollout.ts';
 import type { PodsSeen, UpkeepEvent } from './events.ts';
 import { isNews, type Plan, type UpkeepContext } from './plan.ts';
@@ -89,9 +90,7 @@ export function upkeepMachine(strategy: Strategy) {
             actions: enqueueActions(({ context, event: { names, message, at }, enqueue }) => {
               const others = Object.entries(context.making).filter(([name]) => !names.includes(name));
               enqueue.assign({ making: Object.fromEntries(others) });
-              if (message === undefined) return;
-              enqueue.assign({ refusal: { times: (context.refusal?.times ?? 0) + 1, at } });
-              enqueue({ type: 'note', params: failedCreate(message) });
+              if (message !== undefined) enqueue.assign({ refusal: refusedAgain(context.refusal, at) });
             }),
           },
         },

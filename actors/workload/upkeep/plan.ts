@@ -7,6 +7,7 @@
 import type { KubeObject } from '../../../schemas/object.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import { backOff } from '../../kernel/limits.ts';
+import { creatable, type Refusal, retryAt } from '../back-off.ts';
 import type { RolloutContext } from '../rollout.ts';
 import type { PodSeen, PodsSeen } from './events.ts';
 
@@ -27,7 +28,7 @@ export interface UpkeepContext<Asked = unknown> extends RolloutContext {
   /** Pods that ended by themselves and were replaced, by their place. */
   readonly failures: Readonly<Record<string, Trouble>>;
   /** Pods that could not be made. */
-  readonly refusal?: Trouble;
+  readonly refusal?: Refusal;
   /** Of the view, and of this object, when the pods were last seen. */
   readonly seenAt: number;
   readonly generation: number;
@@ -41,15 +42,10 @@ export interface Plan<C extends UpkeepContext> {
 
 export const NOTHING_YET = { drawn: 0, making: {}, ending: {}, failures: {}, seenAt: 0, generation: 0 };
 
-/** Kubernetes' delays between pods that fail in one place, and those after pods could not be made. */
+/** Kubernetes' delays between pods that fail in one place. */
 const FIRST_DELAY_MS = 1_000;
 const MOST_DELAY_MS = 900_000;
-const MOST_REFUSED_MS = 300_000;
 const FORGIVEN_MS = 2 * MOST_DELAY_MS;
-/** Creations, and deletions, that may be outstanding. A change of the spec never waits behind more than these. */
-export const AT_ONCE = 500;
-/** After they could not be made one is tried, before all the others fail as well. */
-const TRIED = 1;
 
 /** One look at the pods: what is known of each, what is to be done, and when to look again. */
 export class Look<Asked> {
@@ -109,10 +105,8 @@ export class Look<Asked> {
   /** How many may be asked for now. */
   get room(): number {
     const { refusal } = this;
-    const asked = Object.keys(this.making).length;
-    if (!refusal) return Math.max(0, AT_ONCE - asked);
-    if (asked > 0) return 0;
-    return this.isPast(refusal.at + backOff(refusal.times - 1, FIRST_DELAY_MS, MOST_REFUSED_MS)) ? TRIED : 0;
+    const most = creatable(Object.keys(this.making).length, refusal !== undefined);
+    return refusal && most > 0 && !this.isPast(retryAt(refusal)) ? 0 : most;
   }
 
   /** `named`: what the pod with this number is called. */
@@ -132,9 +126,10 @@ export class Look<Asked> {
     return this.waits.length > 0 ? { dueAt: this.waits.reduce((a, b) => Math.min(a, b)) } : {};
   }
 
-  /** One that was made after all puts an end to it. */
-  private get refusal(): Trouble | undefined {
-    const { making, refusal } = this.before;
+  /** A created pod or a changed spec ends the back-off. */
+  private get refusal(): Refusal | undefined {
+    const { making, refusal, generation } = this.before;
+    if (generation !== this.seen.generation) return undefined;
     return Object.keys(making).some((name) => !Object.hasOwn(this.making, name)) ? undefined : refusal;
   }
 

@@ -46,11 +46,19 @@ test.each([
     'after a failure nothing for a while',
     3,
     'a',
-    { isHeldBack: true, failure: { message: 'no', at: 1 } },
+    { isHeldBack: true, failure: { message: 'no', at: 1 }, tally: { ...NOT_COUNTED, generation: 1 } },
     0,
     '',
   ],
   ['and then one alone', 9, 'a', { failure: { message: 'no', at: 1 } }, 1, ''],
+  [
+    'and no second while that one is outstanding',
+    9,
+    'a',
+    { failure: { message: 'no', at: 1 }, making: ['x'] },
+    0,
+    '',
+  ],
 ] as [string, number, string, Partial<SetContext>, number, string][])(
   '%s',
   (_what, replicas, there, before, made, ended) => {

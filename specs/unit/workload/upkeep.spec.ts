@@ -62,7 +62,7 @@ test('what was asked for is asked for again only when nothing has come of it for
 
 test('after a refusal nothing is asked for, then one alone, later each time', () => {
   const refused = walk(seen(1_000), unmade(1_500));
-  expect(refused.effects).toMatchObject([{ type: 'note', params: { reason: 'FailedCreate' } }]);
+  expect(asked(refused)).toEqual([]);
   const plan = (at: number, { context }: Step<StatefulContext>) => planOf(context, seen(at), at);
   expect(plan(2_000, refused)).toMatchObject({ dueAt: 2_500, context: { making: {} } });
   expect(Object.keys(plan(2_500, refused).context.making)).toEqual(['web-0']);

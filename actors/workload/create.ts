@@ -1,0 +1,38 @@
+// Creates one pod, ReplicaSet or Job for a workload, and classifies the outcome.
+import { keyOf } from '../../messaging/identity.ts';
+import { hasCode, type TroupeError } from '../../schemas/errors.ts';
+import { isWebhookError } from '../extension/review.ts';
+import type { EffectScope } from '../kernel/registry/definition.ts';
+
+/** The request may have been applied, or failed for a passing reason. The workload repeats it unchanged. */
+export const UNKNOWN = ['TIMEOUT', 'UNAVAILABLE', 'UNSURE', 'INTERNAL', 'STALE_FENCE'] as const;
+
+/** `exists`: the name is taken. `deleted`: an earlier copy of the request created the object, and it is gone again. */
+export type Creation =
+  | { readonly outcome: 'created' | 'unknown' | 'deleted' }
+  | { readonly outcome: 'exists'; readonly message: string }
+  | { readonly outcome: 'refused'; readonly message: string; readonly isTerminating?: true };
+
+/** Sends `request` unless the namespace is terminating. As in Kubernetes, that refusal is not worth an Event. */
+export async function tryCreate(
+  { view, self }: EffectScope,
+  request: () => Promise<unknown>,
+): Promise<Creation> {
+  const namespace = view.get(keyOf({ plural: 'namespaces', namespace: '', name: self.namespace }));
+  if (namespace?.record.object.metadata.deletionTimestamp !== undefined) {
+    const message = `unable to create new content in namespace ${self.namespace} because it is being terminated`;
+    return { outcome: 'refused', message, isTerminating: true };
+  }
+  try {
+    await request();
+    return { outcome: 'created' };
+  } catch (error) {
+    const { message } = error as TroupeError;
+    if (hasCode(error, 'CONFLICT')) return { outcome: 'deleted' };
+    if (hasCode(error, 'ALREADY_EXISTS')) return { outcome: 'exists', message };
+    // A webhook fails with 500, but before the commit.
+    return hasCode(error, ...UNKNOWN) && !isWebhookError(error)
+      ? { outcome: 'unknown' }
+      : { outcome: 'refused', message };
+  }
+}
