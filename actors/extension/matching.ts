@@ -1,6 +1,7 @@
 // Decides whether an admission webhook or policy applies to a request: by its rules, selectors and match conditions.
-import { COST_BUDGET, celValue, type Program } from '../../schemas/custom/cel.ts';
-import { withinTimeLimit } from '../../schemas/custom/libraries.ts';
+
+import { OBJECT_BUDGET, withinBudget, withoutCharge } from '../../schemas/custom/budget.ts';
+import { celValue, type Program } from '../../schemas/custom/cel.ts';
 import {
   compileCondition,
   type Webhook,
@@ -68,18 +69,20 @@ export function matchesConditions(
   if (matchConditions.length === 0) return true;
   const findings = new Findings();
   let isMatch = true;
-  withinTimeLimit('matchConditions', findings, () => {
+  withinBudget(OBJECT_BUDGET, 'matchConditions', findings, () => {
     const variables = {
       object: celValue(object),
       oldObject: celValue(oldObject),
       request: celValue(request),
     };
-    const budget = { left: COST_BUDGET };
     isMatch = matchConditions.every((condition) => {
       try {
-        if (!programs.has(condition)) programs.set(condition, compileCondition(condition.expression));
-        const result = programs.get(condition)!.run(variables, budget);
-        if (budget.left < 0) throw new Error('the cost budget is exceeded');
+        if (!programs.has(condition))
+          programs.set(
+            condition,
+            withoutCharge(() => compileCondition(condition.expression)),
+          );
+        const result = programs.get(condition)!.run(variables);
         if (typeof result !== 'boolean') throw new Error('must evaluate to bool');
         return result;
       } catch (error) {

@@ -1,5 +1,6 @@
 // ValidatingAdmissionPolicy and its binding: the plugin that finds the policies and parameters of a request, and
 // turns their violations into a denial or warnings.
+
 import { fromToken, keyOf } from '../../messaging/identity.ts';
 import { type ErrorCode, TroupeError } from '../../schemas/errors.ts';
 import {
@@ -15,6 +16,7 @@ import { orThrow } from '../../schemas/or-throw.ts';
 import { matches, selectorOf } from '../../schemas/selector.ts';
 import { authorize } from '../access/authorizer.ts';
 import { findObject } from '../kernel/admission/objects.ts';
+import { paced } from '../kernel/admission/pacing.ts';
 import {
   type AdmissionHost,
   type AdmissionPlugin,
@@ -96,13 +98,8 @@ async function enforceAll(request: AdmissionRequest, host: AdmissionHost): Promi
     const namespace = { plural: 'namespaces', namespace: '', name: request.id.namespace };
     const namespaceObject = (namespace.name && (await findObject(host, namespace))) || null;
     for (const params of parameters) {
-      for (const violation of violationsOf(policy, {
-        object,
-        oldObject,
-        request: attributes,
-        params,
-        namespaceObject,
-      })) {
+      const inputs = { object, oldObject, request: attributes, params, namespaceObject };
+      for (const violation of await paced(host.world.clock, policy, () => violationsOf(policy, inputs))) {
         if (binding.validationActions.includes('Deny')) throw denial(request, source, violation);
         if (binding.validationActions.includes('Warn'))
           request.warn(`Validation failed for ${source}: ${violation.message}`);

@@ -1,6 +1,7 @@
 // Evaluates the CEL expressions of one ValidatingAdmissionPolicy for one request and one parameter object.
-import { COST_BUDGET, celValue, type Program } from '../../schemas/custom/cel.ts';
-import { withinTimeLimit } from '../../schemas/custom/libraries.ts';
+
+import { OBJECT_BUDGET, withinBudget, withoutCharge } from '../../schemas/custom/budget.ts';
+import { celValue, type Program } from '../../schemas/custom/cel.ts';
 import {
   type AdmissionPolicy,
   compilePolicyExpression,
@@ -24,7 +25,7 @@ export function violationsOf(spec: Spec, inputs: Readonly<Record<string, unknown
   const violations: Violation[] = [];
   const onError = (message: string) => spec.failurePolicy === 'Ignore' || violations.push({ message });
   const findings = new Findings();
-  withinTimeLimit('spec', findings, () => {
+  withinBudget(OBJECT_BUDGET, 'spec', findings, () => {
     const evaluate = evaluator(spec, inputs);
     const conditions = (spec.matchConditions ?? []).map(({ expression }) => outcomeOf(expression, evaluate));
     if (conditions.includes(false)) return;
@@ -48,12 +49,13 @@ function evaluator(spec: Spec, inputs: Readonly<Record<string, unknown>>): Evalu
   const variables = new Map<string, unknown>();
   const values = Object.entries(inputs).map(([name, value]) => [name, celValue(value)]);
   const scope = { ...Object.fromEntries(values), variables };
-  const budget = { left: COST_BUDGET };
   const evaluate: Evaluate = (expression) => {
-    if (!programs.has(expression)) programs.set(expression, compilePolicyExpression(expression));
-    const result = programs.get(expression)!.run(scope, budget);
-    if (budget.left < 0) throw new Error('the cost budget is exceeded');
-    return result;
+    if (!programs.has(expression))
+      programs.set(
+        expression,
+        withoutCharge(() => compilePolicyExpression(expression)),
+      );
+    return programs.get(expression)!.run(scope);
   };
   for (const { name, expression } of spec.variables ?? []) {
     const value = attempt(expression, evaluate);

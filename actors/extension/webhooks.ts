@@ -1,4 +1,5 @@
 // The two kinds of admission webhook configuration, and the plugins that call their webhooks.
+import * as E from 'fp-ts/lib/Either.js';
 import { TroupeError } from '../../schemas/errors.ts';
 import { REVIEW_VERSIONS } from '../../schemas/extension/client-config.ts';
 import {
@@ -12,6 +13,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 import { jsonPatch } from '../../schemas/patch/json-patch.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import { decodeMutated } from '../kernel/admission/chain.ts';
+import { paced } from '../kernel/admission/pacing.ts';
 import {
   type AdmissionHost,
   type AdmissionPlugin,
@@ -146,10 +148,15 @@ async function invoke(
   if (!(await matchesSelectors(hook, request, host))) return undefined;
   const review = await reviewOf(request, matchedVersion(hook, request)!);
   const skip = (why: string) => void request.warn(`admission webhook "${name}" was skipped: ${why}`);
+  // `failurePolicy` applies to a condition that fails, but not to an overloaded host.
+  const matched = await paced(host.world.clock, hook, () =>
+    E.tryCatch(() => matchesConditions(hook, review), E.toError),
+  );
   let response: Record<string, any>;
   let patch: unknown[];
   try {
-    if (!matchesConditions(hook, review)) return undefined;
+    if (E.isLeft(matched)) throw matched.left;
+    if (!matched.right) return undefined;
     const why = whySimulated(clientConfig, host);
     if (why) return skip(why);
     const version = hook.admissionReviewVersions.find((one) => REVIEW_VERSIONS.includes(one));

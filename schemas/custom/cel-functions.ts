@@ -3,6 +3,7 @@ import type { CelFunc, CelList } from '@bufbuild/cel';
 import ipaddr from 'ipaddr.js';
 import { quantity } from '../scalars.ts';
 import { libraries } from './libraries.ts';
+import { matcherFor } from './pattern.ts';
 
 const itemsOf = (list: CelList): any[] => [...list];
 
@@ -36,10 +37,10 @@ export function kubernetesFunctions(): CelFunc[] {
       BOOL,
       (left, right) => contains(left, right) && contains(right, left),
     ),
-    // Standard CEL, but the library has only the method.
-    celFunc('matches', [STRING, STRING], BOOL, (text, pattern) =>
-      libraries().compilePattern(pattern).test(text),
-    ),
+    celFunc('matches', [STRING, STRING], BOOL, (text, pattern) => matcherFor(pattern)(text)),
+    celMethod('matches', STRING, [STRING], BOOL, function (pattern) {
+      return matcherFor(pattern)(this);
+    }),
     celFunc('isIP', [STRING], BOOL, isIp),
     celFunc('isCIDR', [STRING], BOOL, (text) => isIp(text.split('/')[0]!) && ipaddr.isValidCIDR(text)),
     celFunc('isURL', [STRING], BOOL, (text) => text.startsWith('/') || URL.canParse(text)),

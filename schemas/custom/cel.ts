@@ -1,28 +1,29 @@
-// Compiles and runs the CEL expressions of `x-kubernetes-validations`. Each iteration of a loop is charged to the
-// budget of the object that is validated, and loops stop when the budget is spent.
+// Compiles and runs CEL expressions, and charges both to the running budget.
 import type { CelEnv } from '@bufbuild/cel';
 import { isPlainObject } from '../shape.ts';
+import { charge, VALUE_COST, withoutCharge } from './budget.ts';
+import {
+  ChargedMap,
+  charged,
+  chargingFunctions,
+  compilationCost,
+  NODE_COST,
+  syntaxErrorCost,
+} from './cel-cost.ts';
 import { kubernetesFunctions } from './cel-functions.ts';
 import { fieldSchema, type JsonSchema, PRESERVE, RESOURCE_FIELDS } from './json-schema.ts';
-import { libraries } from './libraries.ts';
-
-/** Expression nodes that the rules of one object may evaluate. */
-export const COST_BUDGET = 500_000;
-
-export interface Budget {
-  left: number;
-}
+import { type Libraries, libraries } from './libraries.ts';
 
 export interface Program {
   /** It reads `oldSelf`, so it applies to updates only. */
   readonly isTransition: boolean;
-  /** Throws when the evaluation fails. */
-  run(variables: Readonly<Record<string, unknown>>, budget: Budget): unknown;
+  /** Throws when the evaluation fails, and a CostError when the budget is spent. */
+  run(variables: Readonly<Record<string, unknown>>): unknown;
 }
 
 /** A node of the syntax tree. */
 interface Expr {
-  readonly exprKind: { readonly case?: string; readonly value?: any };
+  exprKind: { readonly case?: string; readonly value?: any };
 }
 
 /** The variables in scope, each with its schema where that is known. */
@@ -52,52 +53,71 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '/': 'slash',
 };
 
-let running: Budget = { left: 0 };
 let environment: CelEnv | undefined;
+let toDuration: Program | undefined;
 
 function celEnvironment(): CelEnv {
+  if (environment) return environment;
   const { cel, celExtensions } = libraries();
-  const { BOOL, DOUBLE } = cel.CelScalar;
-  const charge = (goesOn: boolean, cost: number) => {
-    running.left -= cost;
-    return goesOn && running.left >= 0;
-  };
-  environment ??= cel.celEnv({
-    funcs: [
-      ...celExtensions.strings,
-      ...kubernetesFunctions(),
-      cel.celFunc('@charge', [BOOL, DOUBLE], BOOL, charge),
-    ],
-  });
+  const { funcs } = cel.celEnv({ funcs: [...celExtensions.strings, ...kubernetesFunctions()] });
+  environment = cel.celEnv({ funcs: [...[...funcs].map(charged), ...chargingFunctions()] });
   return environment;
 }
 
 /** Throws for bad syntax, and for a variable, function or field that does not exist. */
 export function compile(text: string, schema: JsonSchema, names = ['self', 'oldSelf']): Program {
   const { cel } = libraries();
-  const parsed = cel.parse(text);
+  const parsed = parse(text);
   const analysis = new Analysis();
   analysis.visit(parsed.expr!, new Map(names.map((name) => [name, schema])));
   const evaluate = cel.plan(celEnvironment(), parsed);
   return {
     isTransition: analysis.readsOld,
-    run(variables, budget) {
-      running = budget;
-      budget.left -= analysis.nodes;
-      const result = evaluate(variables as never);
+    run(variables) {
+      charge(analysis.nodes * NODE_COST);
+      const result = withoutStackTraces(() => evaluate(variables as never));
+      // `||` and `&&` can absorb the error of a charge.
+      charge(0);
       if (cel.isCelError(result)) throw result;
       return result;
     },
   };
 }
 
-/** Checks the names in an expression, and adds the charge to the condition of each loop. */
+function parse(text: string): ReturnType<Libraries['cel']['parse']> {
+  charge(compilationCost(text));
+  try {
+    return libraries().cel.parse(text);
+  } catch (error) {
+    charge(syntaxErrorCost(text));
+    throw error;
+  }
+}
+
+/** Errors are ordinary values in CEL, and capturing a stack costs many times more than evaluating a node. */
+function withoutStackTraces<T>(work: () => T): T {
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = 0;
+  try {
+    return work();
+  } finally {
+    Error.stackTraceLimit = stackTraceLimit;
+  }
+}
+
+/** Replaces `expr` with a call that has it as the first argument. */
+function wrap(expr: Expr, name: string, ...more: Expr[]): void {
+  expr.exprKind = { case: 'callExpr', value: { function: name, args: [{ ...expr }, ...more] } };
+}
+
+/** Checks the names in an expression, and adds charges to its loops and literals. */
 class Analysis {
   nodes = 0;
   readsOld = false;
 
   /** Returns the schema of the expression's value, where that is known. */
-  visit({ exprKind: { case: kind, value } }: Expr, scope: Scope): JsonSchema | undefined {
+  visit(expr: Expr, scope: Scope): JsonSchema | undefined {
+    const { case: kind, value } = expr.exprKind;
     this.nodes += 1;
     if (kind === 'identExpr') {
       this.readsOld ||= value.name === 'oldSelf';
@@ -112,7 +132,9 @@ class Analysis {
       for (const entry of value.entries) {
         if (entry.keyKind.case === 'mapKey') this.visit(entry.keyKind.value, scope);
         this.visit(entry.value, scope);
+        if (value.messageName) wrap(entry.value, '@field');
       }
+      if (!value.messageName) wrap(expr, '@map');
     }
     return undefined;
   }
@@ -133,10 +155,9 @@ class Analysis {
     const items = this.visit(loop.iterRange, scope)?.items;
     const before = this.nodes;
     this.visit(loop.loopStep, new Map(scope).set(loop.iterVar, items).set(loop.accuVar, undefined));
-    const charge: Expr = libraries().cel.parse(`charge(${this.nodes - before}.0)`).expr!;
-    charge.exprKind.value.function = '@charge';
-    charge.exprKind.value.args.unshift(loop.loopCondition);
-    loop.loopCondition = charge;
+    const constantKind = { case: 'doubleValue', value: this.nodes - before };
+    wrap(loop.loopCondition, '@iteration', { exprKind: { case: 'constExpr', value: { constantKind } } });
+    wrap(loop.iterRange, '@range');
   }
 }
 
@@ -146,9 +167,10 @@ function undeclared(name: string): Error {
 
 function selected(schema: JsonSchema | undefined, field: string): JsonSchema | undefined {
   if (!schema?.properties || schema[PRESERVE] || RESOURCE_FIELDS.includes(field)) return undefined;
-  const name = Object.keys(schema.properties).find(
-    (property) => property === field || escaped(property) === field,
-  );
+  if (Object.hasOwn(schema.properties, field)) return schema.properties[field];
+  const names = Object.keys(schema.properties);
+  charge(names.length * VALUE_COST);
+  const name = names.find((property) => escaped(property) === field);
   if (name === undefined) throw new Error(`undefined field '${field}'`);
   return schema.properties[name];
 }
@@ -160,14 +182,16 @@ function escaped(name: string): string {
 
 /** A JSON value with the CEL types that its schema gives it. */
 export function celValue(value: unknown, schema: JsonSchema = {}): unknown {
+  charge(VALUE_COST);
   if (typeof value === 'number')
     return schema.type !== 'number' && Number.isInteger(value) ? BigInt(value) : value;
   if (Array.isArray(value)) return value.map((item) => celValue(item, schema.items));
   if (typeof value === 'string') return celText(value, schema.format);
   if (!isPlainObject(value)) return value;
-  const fields = new Map<string, unknown>();
+  const fields = new ChargedMap();
   for (const [name, field] of Object.entries(value)) {
     if (field === undefined) continue;
+    charge(VALUE_COST + name.length / 8);
     fields.set(name, celValue(field, fieldSchema(schema, name)));
     if (schema.properties) fields.set(escaped(name), fields.get(name));
   }
@@ -175,8 +199,21 @@ export function celValue(value: unknown, schema: JsonSchema = {}): unknown {
 }
 
 function celText(text: string, format: string | undefined): unknown {
-  const { cel, wellKnown } = libraries();
-  if (format === 'date' || format === 'date-time') return wellKnown.timestampFromMs(Date.parse(text));
-  if (format === 'duration') return cel.run('duration(text)', { text });
+  if (format === undefined) return text;
+  charge(NODE_COST + text.length);
+  if (format === 'date' || format === 'date-time')
+    return libraries().wellKnown.timestampFromMs(Date.parse(text));
+  if (format === 'duration') return celDuration(text);
   return format === 'byte' ? Uint8Array.from(Buffer.from(text, 'base64')) : text;
+}
+
+/** An invalid duration is an error value, which fails only the rules that read it. */
+function celDuration(text: string): unknown {
+  toDuration ??= withoutCharge(() => compile('duration(self)', {}));
+  try {
+    return toDuration.run({ self: text });
+  } catch (error) {
+    if (libraries().cel.isCelError(error)) return error;
+    throw error;
+  }
 }

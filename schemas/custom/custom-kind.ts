@@ -4,9 +4,9 @@ import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
 import { type KubeObject, objectMeta } from '../object.ts';
 import { Shape } from '../shape.ts';
+import { OBJECT_BUDGET, withinBudget } from './budget.ts';
 import type { CustomResourceDefinition, CustomVersion } from './definition.ts';
 import { descriptionOf, EMBEDDED, type JsonSchema } from './json-schema.ts';
-import { withinTimeLimit } from './libraries.ts';
 import { prune } from './prune.ts';
 import { Validator } from './validator.ts';
 
@@ -66,9 +66,11 @@ function versionKind({ metadata, spec }: CustomResourceDefinition, version: Cust
     jsonSchema: version.schema.openAPIV3Schema,
     codec: codecFor(names.kind, schema),
     rules: (value, findings) =>
-      withinTimeLimit('<nil>', findings, () => validator.check({ value, schema, path: '' }, findings)),
+      withinBudget(OBJECT_BUDGET, '<nil>', findings, () =>
+        validator.check({ value, schema, path: '' }, findings),
+      ),
     updateRules: (old, value, findings) =>
-      withinTimeLimit('<nil>', findings, () =>
+      withinBudget(OBJECT_BUDGET, '<nil>', findings, () =>
         validator.checkRules({ value, old, schema, path: '' }, findings),
       ),
   };
@@ -79,11 +81,11 @@ function codecFor(kind: string, schema: JsonSchema): Shape<unknown> {
     kind,
     (value, path, findings) => {
       const metadata = objectMeta.read((value as KubeObject).metadata ?? {}, 'metadata', findings);
-      // Defaults inside long lists can multiply the size of an object.
       let pruned: unknown;
-      withinTimeLimit('<nil>', findings, () => {
+      withinBudget(OBJECT_BUDGET, '<nil>', findings, () => {
         pruned = prune(value, schema, path, findings);
       });
+      if (pruned === undefined) findings.mistyped = true;
       return { ...(pruned as object), metadata };
     },
     () => ({}),

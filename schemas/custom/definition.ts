@@ -14,7 +14,7 @@ import { serviceNameErrors as labelErrors, subdomainErrors } from '../names.ts';
 import { type KubeObject, objectOf } from '../object.ts';
 import { anything, choice, flag, int32, text } from '../scalars.ts';
 import { list, struct } from '../shape.ts';
-import { withinTimeLimit } from './libraries.ts';
+import { charge, DEFINITION_BUDGET, withinBudget } from './budget.ts';
 import { valueAt } from './printer-columns.ts';
 import { checkStructural, jsonSchema } from './structural.ts';
 
@@ -118,7 +118,7 @@ export const definitionKind: Kind = {
     if (versions.filter(({ storage }) => storage).length !== 1) {
       findings.invalid('spec.versions', all, 'must have exactly one version marked as storage version');
     }
-    withinTimeLimit('spec.versions', findings, () => {
+    withinBudget(DEFINITION_BUDGET, 'spec.versions', findings, () => {
       for (const [at, one] of versions.entries()) checkVersion(one, `spec.versions[${at}]`, findings);
     });
   },
@@ -171,6 +171,7 @@ function checkVersion(one: CustomVersion, path: string, findings: Findings): voi
   findings.invalidEach(`${path}.name`, one.name, labelErrors(one.name));
   checkStructural(one.schema.openAPIV3Schema, `${path}.schema.openAPIV3Schema`, findings);
   for (const [at, { jsonPath }] of (one.additionalPrinterColumns ?? []).entries()) {
+    charge(1_000 + jsonPath.length * 100);
     try {
       valueAt({}, jsonPath);
     } catch (error) {

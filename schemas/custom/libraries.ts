@@ -1,16 +1,15 @@
-// The libraries that validate custom resources, loaded on first use, and the time limit under which they run.
+// The libraries that validate custom resources, loaded on first use.
 import { createRequire } from 'node:module';
-import { type Context, createContext, Script } from 'node:vm';
 import type { Ajv, Options } from 'ajv';
-import type { Findings } from '../findings.ts';
 
 export interface Libraries {
   readonly cel: typeof import('@bufbuild/cel');
   readonly celExtensions: typeof import('@bufbuild/cel/ext');
   readonly wellKnown: typeof import('@bufbuild/protobuf/wkt');
-  /** RE2 matches in linear time, and has the syntax that Kubernetes uses. */
-  readonly compilePattern: (pattern: string) => { test(text: string): boolean };
-  readonly newAjv: () => Ajv;
+  readonly re2: typeof import('@bufbuild/re2');
+  /** The number of instructions that a pattern would compile to. Throws for bad syntax. */
+  readonly programSize: (pattern: string) => number;
+  readonly newAjv: (matches: (pattern: string, text: string) => boolean) => Ajv;
 }
 
 let loaded: Libraries | undefined;
@@ -18,8 +17,10 @@ let loaded: Libraries | undefined;
 export function libraries(): Libraries {
   if (loaded) return loaded;
   const load = createRequire(import.meta.url);
-  const [{ RE2JS }, { Ajv }, addFormats] = [load('@bufbuild/re2'), load('ajv'), load('ajv-formats')];
-  const compilePattern = (pattern: string) => RE2JS.compile(pattern);
+  const [{ Ajv }, addFormats] = [load('ajv'), load('ajv-formats')];
+  // The package does not export its parser. Its version is pinned.
+  const re2Module = createRequire(load.resolve('@bufbuild/re2'));
+  const [{ Parser }, { PERL }] = [re2Module('./Parser.js'), re2Module('./RE2Flags.js')];
   const options: Options = {
     strict: false,
     logger: false,
@@ -27,39 +28,23 @@ export function libraries(): Libraries {
     validateSchema: false,
     ownProperties: true,
     multipleOfPrecision: 9,
-    code: { regExp: Object.assign(compilePattern, { code: 're2' }) },
   };
   const formats = ['byte', 'date', 'date-time', 'email', 'hostname', 'int32', 'ipv4', 'ipv6', 'uuid'];
   loaded = {
     cel: load('@bufbuild/cel'),
     celExtensions: load('@bufbuild/cel/ext'),
     wellKnown: load('@bufbuild/protobuf/wkt'),
-    compilePattern,
-    newAjv: () => addFormats(new Ajv(options), formats),
+    re2: load('@bufbuild/re2'),
+    programSize: (pattern) => new Parser(pattern, PERL).calcSize(Parser.parse(pattern, PERL)),
+    newAjv(matches) {
+      // Ajv tells patterns apart by `toString`.
+      const regExp = (pattern: string) => ({
+        test: (text: string) => matches(pattern, text),
+        toString: () => pattern,
+      });
+      const code = { regExp: Object.assign(regExp, { code: 're2' }) };
+      return addFormats(new Ajv({ ...options, code }), formats);
+    },
   };
   return loaded;
-}
-
-/** Below the time after which a host that misses its heartbeats gives up its shards. */
-const TIME_LIMIT_MS = 2_000;
-
-let sandbox: { readonly script: Script; readonly context: Context } | undefined;
-
-/** Interrupts `work` at the time limit, and reports that at `path`. It covers what the CEL cost budget cannot see. */
-export function withinTimeLimit(path: string, findings: Findings, work: () => void): void {
-  // A module whose loading is interrupted would stay half loaded.
-  libraries();
-  sandbox ??= { script: new Script('work()'), context: createContext() };
-  sandbox.context.work = work;
-  try {
-    sandbox.script.runInContext(sandbox.context, { timeout: TIME_LIMIT_MS });
-  } catch (error) {
-    if ((error as { code?: string }).code !== 'ERR_SCRIPT_EXECUTION_TIMEOUT') throw error;
-    findings.forbidden(
-      path,
-      `validation took more than ${TIME_LIMIT_MS} ms: simplify the schema's rules and patterns`,
-    );
-  } finally {
-    sandbox.context.work = undefined;
-  }
 }

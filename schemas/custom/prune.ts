@@ -1,12 +1,13 @@
 // Reads a value by a structural schema: drops unknown fields and nulls, and fills in defaults. It returns a copy.
 import { child, type Findings } from '../findings.ts';
 import { isPlainObject } from '../shape.ts';
+import { charge, VALUE_COST } from './budget.ts';
 import { EMBEDDED, fieldSchema, type JsonSchema, PRESERVE, RESOURCE_FIELDS } from './json-schema.ts';
 
 export function prune(value: unknown, schema: JsonSchema, path: string, findings: Findings): unknown {
-  if (value === null && !schema.nullable && schema.default != null)
-    return prune(schema.default, schema, path, findings);
-  const { items, properties = {} } = schema;
+  charge(VALUE_COST);
+  if (value === null && !schema.nullable && schema.default != null) return defaultOf(schema, path, findings);
+  const { items } = schema;
   if (Array.isArray(value) && items)
     return value.map((item, at) => prune(item, items, `${path}[${at}]`, findings));
   if (!isPlainObject(value) || (schema.type ?? 'object') !== 'object') return value;
@@ -21,9 +22,27 @@ export function prune(value: unknown, schema: JsonSchema, path: string, findings
     else if (given !== null || field.nullable)
       fields.set(name, prune(given, field, child(path, name), findings));
   }
-  for (const [name, field] of Object.entries(properties)) {
-    if (!fields.has(name) && field.default != null)
-      fields.set(name, prune(field.default, field, child(path, name), findings));
+  for (const [name, field] of defaultedFields(schema)) {
+    if (fields.has(name)) continue;
+    charge(name.length);
+    fields.set(name, defaultOf(field, child(path, name), findings));
   }
   return Object.fromEntries(fields);
+}
+
+const defaultedBySchema = new WeakMap<JsonSchema, [string, JsonSchema][]>();
+
+/** Cached, so that pruning takes time by the size of the object and not by that of its schema. */
+function defaultedFields(schema: JsonSchema): [string, JsonSchema][] {
+  const fields =
+    defaultedBySchema.get(schema) ??
+    Object.entries(schema.properties ?? {}).filter(([, field]) => field.default != null);
+  defaultedBySchema.set(schema, fields);
+  return fields;
+}
+
+/** Defaults inside long lists can multiply the size of an object. */
+function defaultOf(schema: JsonSchema, path: string, findings: Findings): unknown {
+  charge(2 * VALUE_COST + JSON.stringify(schema.default).length);
+  return prune(schema.default, schema, path, findings);
 }

@@ -2,9 +2,10 @@
 import { Findings } from '../findings.ts';
 import { anything, choice, flag, int64, text } from '../scalars.ts';
 import { list, map, Shape, struct } from '../shape.ts';
+import { checkCompiles } from './budget.ts';
 import { compile } from './cel.ts';
 import { EMBEDDED, INT_OR_STRING, type JsonSchema, PRESERVE, type ValidationRule } from './json-schema.ts';
-import { libraries } from './libraries.ts';
+import { matcherFor } from './pattern.ts';
 import { prune } from './prune.ts';
 import { Validator } from './validator.ts';
 
@@ -107,8 +108,11 @@ function checkNode(schema: JsonSchema, at: Position): void {
   }
   if ((schema.enum as unknown[] | undefined)?.length === 0)
     findings.required(`${path}.enum`, 'must not be empty');
-  if (!at.isBranch) checkStructure(schema, at);
-  if (pattern) attempt(pattern, `${path}.pattern`, findings, libraries().compilePattern);
+  if (!at.isBranch) {
+    checkStructure(schema, at);
+    at.validator.chargeCompilation(schema);
+  }
+  if (pattern) checkCompiles(pattern, `${path}.pattern`, findings, matcherFor);
   const descend = (inner: JsonSchema, step: string, more?: Partial<Position>) =>
     checkNode(inner, { ...at, ...more, path: `${path}.${step}` });
   for (const [name, field] of Object.entries(properties)) descend(field, `properties[${name}]`);
@@ -156,8 +160,8 @@ function checkRule(
   if (given.optionalOldSelf)
     findings.forbidden(`${path}.optionalOldSelf`, 'CEL optional types are not supported');
   if (given.messageExpression)
-    attempt(given.messageExpression, `${path}.messageExpression`, findings, compiled);
-  if (attempt(given.rule, `${path}.rule`, findings, compiled)?.isTransition && isUncorrelated) {
+    checkCompiles(given.messageExpression, `${path}.messageExpression`, findings, compiled);
+  if (checkCompiles(given.rule, `${path}.rule`, findings, compiled)?.isTransition && isUncorrelated) {
     findings.invalid(
       `${path}.rule`,
       given.rule,
@@ -171,18 +175,4 @@ function checkDefault(schema: JsonSchema, { path, findings, validator }: Positio
   const value = prune(schema.default, schema, path, pruning);
   if (pruning.unknown.length > 0) findings.invalid(path, schema.default, 'must not have unknown fields');
   else validator.check({ value, schema, path }, findings);
-}
-
-function attempt<T>(
-  source: string,
-  path: string,
-  findings: Findings,
-  build: (source: string) => T,
-): T | undefined {
-  try {
-    return build(source);
-  } catch (error) {
-    findings.invalid(path, source, `compilation failed: ${(error as Error).message}`);
-    return undefined;
-  }
 }

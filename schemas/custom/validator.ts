@@ -3,9 +3,11 @@
 import type { Ajv, ValidateFunction } from 'ajv';
 import { child, type Findings } from '../findings.ts';
 import { isPlainObject } from '../shape.ts';
-import { type Budget, COST_BUDGET, celValue, compile, type Program } from './cel.ts';
+import { CostError, charge, VALUE_COST, withoutCharge } from './budget.ts';
+import { celValue, compile, type Program } from './cel.ts';
 import { EMBEDDED, fieldSchema, INT_OR_STRING, type JsonSchema, type ValidationRule } from './json-schema.ts';
 import { libraries } from './libraries.ts';
+import { matcherFor } from './pattern.ts';
 
 interface Node {
   readonly value: unknown;
@@ -15,13 +17,31 @@ interface Node {
   readonly path: string;
 }
 
+type Variables = Readonly<Record<string, unknown>>;
+
+const MAX_MESSAGE_LENGTH = 5_120;
 const VALUE_KEYWORDS = /^(type|format|pattern|enum|multipleOf|(min|max)(imum|Length|Items|Properties))$/;
+/** For reporting one invalid value. */
+const FAILURE_COST = 200;
 
 export class Validator {
   private ajv: Ajv | undefined;
   private readonly byNode = new Map<JsonSchema, ValidateFunction>();
   private readonly byKeywords = new Map<string, ValidateFunction>();
+  private readonly charged = new Set<string>();
   private readonly programs = new Map<ValidationRule, Program>();
+  private readonly messages = new Map<ValidationRule, Program>();
+
+  /** Charges a definition for what Ajv will compile when objects reach this node. */
+  chargeCompilation(schema: JsonSchema): void {
+    const keywords = keywordsOf(schema);
+    const text = JSON.stringify(keywords);
+    if (this.charged.has(text)) return;
+    this.charged.add(text);
+    // Patterns and the values of an enum do not become code.
+    const { length } = JSON.stringify({ ...keywords, enum: undefined, pattern: undefined });
+    charge(5_000 + text.length + length * (200 + length / 50));
+  }
 
   /** Checks everything but the transition rules. Rules run only on a value that is otherwise valid. */
   check(root: Node, findings: Findings): void {
@@ -32,25 +52,69 @@ export class Validator {
 
   /** Runs the transition rules when `root.old` is given, and the other rules when it is not. */
   checkRules(root: Node, findings: Findings): void {
-    const budget = { left: COST_BUDGET };
     const isUpdate = root.old !== undefined;
     walk(root, (node) => {
       if (node.value === null || (isUpdate && node.old == null)) return;
+      let variables: Variables | undefined;
       for (const rule of node.schema['x-kubernetes-validations'] ?? []) {
-        const program = this.programs.get(rule) ?? compile(rule.rule, node.schema);
-        this.programs.set(rule, program);
-        if (program.isTransition === isUpdate && budget.left >= 0)
-          runRule(rule, program, node, budget, findings);
+        charge(1);
+        const program = cached(this.programs, rule, rule.rule, node.schema);
+        if (program.isTransition !== isUpdate) continue;
+        const variablesOnce = () => (variables ??= variablesOf(node));
+        this.runRule(rule, program, node, variablesOnce, findings);
       }
     });
   }
 
+  private runRule(
+    rule: ValidationRule,
+    program: Program,
+    { value, schema, path }: Node,
+    variables: () => Variables,
+    findings: Findings,
+  ): void {
+    const field = () => `${path}${rule.fieldPath ?? ''}`.replace(/^\./, '') || '<nil>';
+    let message = rule.message ?? `failed rule: ${rule.rule}`;
+    try {
+      if (program.run(variables()) === true) return;
+      message = this.computedMessage(rule, schema, variables()) ?? message;
+    } catch (error) {
+      if (error instanceof CostError) throw new CostError(` at the rule: ${rule.rule}`, field());
+      message = `${(error as Error).message} evaluating rule: ${rule.message ?? rule.rule}`;
+    }
+    const shown = typeof value === 'object' ? schema.type : value;
+    charge(FAILURE_COST + field().length + message.length + String(shown).length);
+    if (rule.reason === 'FieldValueForbidden') findings.forbidden(field(), message);
+    else if (rule.reason === 'FieldValueRequired') findings.required(field(), message);
+    else if (rule.reason === 'FieldValueDuplicate') findings.duplicate(field(), shown);
+    else findings.invalid(field(), shown, message);
+  }
+
+  /** As in Kubernetes, an expression that fails falls back to the static message. */
+  private computedMessage(
+    rule: ValidationRule,
+    schema: JsonSchema,
+    variables: Variables,
+  ): string | undefined {
+    if (!rule.messageExpression) return undefined;
+    try {
+      const text = cached(this.messages, rule, rule.messageExpression, schema).run(variables);
+      return typeof text === 'string' && text !== '' && text.length <= MAX_MESSAGE_LENGTH ? text : undefined;
+    } catch (error) {
+      if (error instanceof CostError) throw error;
+      return undefined;
+    }
+  }
+
   private checkKeywords({ value, schema, path }: Node, findings: Findings): void {
     if (value === null && schema.nullable) return;
+    chargeKeywords(value, schema);
     const validate = this.compiled(schema);
     if (!validate(value)) {
+      charge(FAILURE_COST);
       const { keyword, message, params, instancePath } = validate.errors!.at(-1)!;
       const field = path + instancePath.replaceAll('/', '.');
+      if (keyword === 'enum') charge(JSON.stringify(params.allowedValues).length * VALUE_COST);
       if (keyword === 'enum' && field === path) findings.unsupported(path, value, params.allowedValues);
       else findings.invalid(field, value, `${field} in body ${message}`);
     }
@@ -70,7 +134,7 @@ export class Validator {
   private compiled(schema: JsonSchema): ValidateFunction {
     if (!this.byNode.has(schema)) {
       const text = JSON.stringify(keywordsOf(schema));
-      this.ajv ??= libraries().newAjv();
+      this.ajv ??= libraries().newAjv((pattern, text) => matcherFor(pattern)(text));
       if (!this.byKeywords.has(text)) this.byKeywords.set(text, this.ajv.compile(JSON.parse(text)));
       this.byNode.set(schema, this.byKeywords.get(text)!);
     }
@@ -104,12 +168,39 @@ function branchOf(schema: JsonSchema): object {
   };
 }
 
+/** Charges for what Ajv will do with the keywords of one node, except for its patterns. */
+function chargeKeywords(value: unknown, schema: JsonSchema, isBranch = false): void {
+  // A branch that fails creates an error.
+  charge((isBranch ? 3 : 1) * VALUE_COST + (schema.required?.length ?? 0) * 2);
+  if (typeof value === 'string' && (schema.format ?? schema.minLength ?? schema.maxLength) !== undefined)
+    charge(value.length);
+  if (isPlainObject(value) && (schema.minProperties ?? schema.maxProperties) !== undefined)
+    charge(Object.keys(value).length * VALUE_COST);
+  if (Array.isArray(schema.enum)) {
+    const length = JSON.stringify(value)?.length ?? 0;
+    charge(length + schema.enum.length * (typeof value === 'object' ? length : 0.5 + length / 64));
+  }
+  for (const branches of [schema.allOf, schema.anyOf, schema.oneOf, schema.not && [schema.not]])
+    if (branches) for (const branch of branches) chargeKeywords(value, branch, true);
+  if (!isBranch) return;
+  if (Array.isArray(value) && schema.items)
+    for (const item of value) chargeKeywords(item, schema.items, true);
+  if (!isPlainObject(value)) return;
+  for (const [name, field] of Object.entries(schema.properties ?? {})) {
+    charge(2 * VALUE_COST);
+    if (Object.hasOwn(value, name)) chargeKeywords(value[name], field, true);
+  }
+}
+
 function identityOf(item: any, list: JsonSchema): string {
   const keys = list['x-kubernetes-list-map-keys'];
-  return JSON.stringify(keys ? Object.fromEntries(keys.map((key) => [key, item?.[key]])) : item);
+  const identity = JSON.stringify(keys ? Object.fromEntries(keys.map((key) => [key, item?.[key]])) : item);
+  charge(VALUE_COST * (1 + (keys?.length ?? 0)) + (identity?.length ?? 0) / 2);
+  return identity;
 }
 
 function walk(node: Node, visit: (node: Node) => void): void {
+  charge(2);
   visit(node);
   const { value, old, schema, path } = node;
   if (Array.isArray(value) && schema.items) {
@@ -135,43 +226,20 @@ function walk(node: Node, visit: (node: Node) => void): void {
   }
 }
 
-function runRule(
+function cached(
+  programs: Map<ValidationRule, Program>,
   rule: ValidationRule,
-  program: Program,
-  { value, old = null, schema, path }: Node,
-  budget: Budget,
-  findings: Findings,
-): void {
-  let message = rule.message ?? `failed rule: ${rule.rule}`;
-  try {
-    const variables = { self: celValue(value, schema), oldSelf: celValue(old, schema) };
-    if (program.run(variables, budget) === true && budget.left >= 0) return;
-    message = computedMessage(rule, schema, variables, budget) ?? message;
-  } catch (error) {
-    message = `${(error as Error).message} evaluating rule: ${rule.message ?? rule.rule}`;
-  }
-  if (budget.left < 0) message = `validation exceeded its cost budget at the rule: ${rule.rule}`;
-  const field = `${path}${rule.fieldPath ?? ''}`.replace(/^\./, '') || '<nil>';
-  const shown = typeof value === 'object' ? schema.type : value;
-  if (rule.reason === 'FieldValueForbidden') findings.forbidden(field, message);
-  else if (rule.reason === 'FieldValueRequired') findings.required(field, message);
-  else if (rule.reason === 'FieldValueDuplicate') findings.duplicate(field, shown);
-  else findings.invalid(field, shown, message);
+  text: string,
+  schema: JsonSchema,
+): Program {
+  if (!programs.has(rule))
+    programs.set(
+      rule,
+      withoutCharge(() => compile(text, schema)),
+    );
+  return programs.get(rule)!;
 }
 
-const MAX_MESSAGE_LENGTH = 5_120;
-
-/** As in Kubernetes, an expression that fails falls back to the static message. */
-function computedMessage(
-  { messageExpression }: ValidationRule,
-  schema: JsonSchema,
-  variables: Record<string, unknown>,
-  budget: Budget,
-): string | undefined {
-  try {
-    const text = messageExpression && compile(messageExpression, schema).run(variables, budget);
-    return typeof text === 'string' && text !== '' && text.length <= MAX_MESSAGE_LENGTH ? text : undefined;
-  } catch {
-    return undefined;
-  }
+function variablesOf({ value, old = null, schema }: Node): Variables {
+  return { self: celValue(value, schema), oldSelf: celValue(old, schema) };
 }

@@ -1,8 +1,8 @@
 // The kinds ValidatingAdmissionPolicy and ValidatingAdmissionPolicyBinding, admissionregistration.k8s.io/v1.
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
+import { checkCompiles, DEFINITION_BUDGET, withinBudget } from '../custom/budget.ts';
 import { compile, type Program } from '../custom/cel.ts';
-import { withinTimeLimit } from '../custom/libraries.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -197,14 +197,9 @@ function checkPolicy({ spec }: AdmissionPolicy, findings: Findings): void {
     if (!/^[_a-zA-Z]\w*$/.test(name))
       findings.invalid(`spec.variables[${index}].name`, name, 'name is not a valid CEL identifier');
   }
-  const check = (path: string, expression: string) => {
-    try {
-      compilePolicyExpression(expression);
-    } catch (error) {
-      findings.invalid(path, expression, `compilation failed: ${(error as Error).message}`);
-    }
-  };
-  withinTimeLimit('spec', findings, () => {
+  const check = (path: string, expression: string) =>
+    checkCompiles(expression, path, findings, compilePolicyExpression);
+  withinBudget(DEFINITION_BUDGET, 'spec', findings, () => {
     for (const [field, items] of Object.entries({ matchConditions, variables, validations }))
       for (const [index, { expression }] of items.entries())
         check(`spec.${field}[${index}].expression`, expression);

@@ -1,8 +1,8 @@
 // The kinds MutatingWebhookConfiguration and ValidatingWebhookConfiguration, admissionregistration.k8s.io/v1.
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
+import { checkCompiles, DEFINITION_BUDGET, withinBudget } from '../custom/budget.ts';
 import { compile, type Program } from '../custom/cel.ts';
-import { withinTimeLimit } from '../custom/libraries.ts';
 import type { Findings } from '../findings.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';
@@ -110,12 +110,14 @@ function configurationKind(webhook: AnyShape, description: string): Kind {
       return configuration;
     },
     rules({ webhooks = [] }: WebhookConfiguration, findings) {
-      const names = new Set<string>();
-      for (const [index, hook] of webhooks.entries()) {
-        if (names.has(hook.name)) findings.duplicate(`webhooks[${index}].name`, hook.name);
-        names.add(hook.name);
-        checkWebhook(hook, `webhooks[${index}]`, findings);
-      }
+      withinBudget(DEFINITION_BUDGET, 'webhooks', findings, () => {
+        const names = new Set<string>();
+        for (const [index, hook] of webhooks.entries()) {
+          if (names.has(hook.name)) findings.duplicate(`webhooks[${index}].name`, hook.name);
+          names.add(hook.name);
+          checkWebhook(hook, `webhooks[${index}]`, findings);
+        }
+      });
     },
   };
 }
@@ -142,20 +144,9 @@ function checkWebhook(hook: Webhook, path: string, findings: Findings): void {
   checkRules(rules, `${path}.rules`, findings);
   if (matchConditions.length > MAX_CONDITIONS)
     findings.tooMany(`${path}.matchConditions`, matchConditions.length, MAX_CONDITIONS);
-  else if (matchConditions.length > 0)
-    withinTimeLimit(`${path}.matchConditions`, findings, () => {
-      for (const [index, { expression }] of matchConditions.entries()) {
-        try {
-          compileCondition(expression);
-        } catch (error) {
-          findings.invalid(
-            `${path}.matchConditions[${index}].expression`,
-            expression,
-            `compilation failed: ${(error as Error).message}`,
-          );
-        }
-      }
-    });
+  else
+    for (const [index, { expression }] of matchConditions.entries())
+      checkCompiles(expression, `${path}.matchConditions[${index}].expression`, findings, compileCondition);
 }
 
 export function checkRules(

@@ -13,6 +13,7 @@ import { withManagedFields } from '../api/ownership/managed-fields.ts';
 import { performVerb, type VerbOutcome } from '../api/verbs.ts';
 import { objectRevisionOf } from '../store/record.ts';
 import { mutateAgain, type PendingRequest, runPhase } from './chain.ts';
+import { paced } from './pacing.ts';
 import type { CommitListener } from './plugin.ts';
 
 /** Admits a write verb and returns the decision to commit. `step` steps the machine with the admitted object. */
@@ -55,6 +56,11 @@ export async function admit(
       uid: loaded ? '' : world.random.uuid(),
     },
   );
+  // Users decide what these cost to validate.
+  const isPaced =
+    kind.jsonSchema !== undefined || /^(apiextensions|admissionregistration)\./.test(kind.apiVersion);
+  const advance = <T>(value?: unknown) =>
+    isPaced ? paced(world.clock, stored, () => resume<T>(steps, value)) : resume<T>(steps, value);
   const warnings: string[] = [];
   const afterCommit: CommitListener[] = [];
   const request: PendingRequest = {
@@ -63,7 +69,7 @@ export async function admit(
     storedKind: stored,
     operation: verb === 'delete' ? 'DELETE' : loaded ? 'UPDATE' : 'CREATE',
     subresource: options.subresource as string | undefined,
-    object: resume(steps),
+    object: await advance(),
     oldObject: current?.object,
     revision: current?.revision,
     resourceVersion: loaded && objectRevisionOf(loaded),
@@ -81,7 +87,7 @@ export async function admit(
   const mutating = runPhase('mutate', chain, request, host);
   if (mutating) await mutating;
   if (request.object !== decoded) await mutateAgain(chain, request, host);
-  const { object: valid, event, result, warnings: own } = resume<VerbOutcome>(steps, request.object);
+  const { object: valid, event, result, warnings: own } = await advance<VerbOutcome>(request.object);
   warnings.unshift(...own);
   if (verb !== 'delete') request.object = valid;
   definition.checkLimits?.(before, valid, host);

@@ -171,13 +171,9 @@ test.each<[object, unknown, RegExp]>([
   [
     ruled('self.all(a, self.all(b, self.all(c, a + b + c >= 0)))', NUMBERS),
     Array(5_000).fill(1),
-    /cost budget|took more than/,
+    /cost budget at the rule/,
   ],
-  [
-    ruled('self.all(a, self == self.map(b, b))', NUMBERS),
-    Array(50_000).fill(1),
-    /cost budget|took more than|evaluating rule/,
-  ],
+  [ruled('self.all(a, self == self.map(b, b))', NUMBERS), Array(50_000).fill(1), /cost budget at the rule/],
   [{ type: 'string', pattern: '^(a+)+$' }, `${'a'.repeat(5_000)}!`, /must match pattern/],
 ])('a costly schema does not stall the host: %j', async (schema, value, text) => {
   await cluster.create(things(schema));

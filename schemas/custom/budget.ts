@@ -1,0 +1,81 @@
+// Limits the work that users' schemas, patterns and expressions can cause. Work is counted, not timed, so a verdict
+// does not depend on the machine's load. A charge must never depend on what an earlier pass left in a cache.
+import type { Findings } from '../findings.ts';
+
+/** For one pass over an object. A unit is about one character read. */
+export const OBJECT_BUDGET = 10_000_000;
+/** For compiling all the schemas, patterns and expressions of one definition, policy or webhook configuration. */
+export const DEFINITION_BUDGET = 20_000_000;
+/** For visiting one value of an object. */
+export const VALUE_COST = 4;
+
+export class CostError extends Error {
+  override readonly name = 'CostError';
+  /** The field at which the budget ran out, if it is known. */
+  readonly field: string | undefined;
+
+  constructor(where = '', field?: string) {
+    super(`validation exceeded its cost budget${where}`);
+    this.field = field;
+  }
+}
+
+interface Pass {
+  left: number;
+}
+
+/** Validation is synchronous, so at most one pass is running. */
+let pass: Pass | undefined;
+
+/** Throws a CostError if the budget of the running pass is spent. Does nothing outside a pass. */
+export function charge(cost: number): void {
+  if (!pass) return;
+  pass.left -= cost;
+  if (pass.left < 0) throw new CostError();
+}
+
+/** The key for what is cached during the running pass. */
+export function currentPass(): object | undefined {
+  return pass;
+}
+
+/** Runs `work` as one pass. A CostError that it throws is reported at `path`. */
+export function withinBudget(budget: number, path: string, findings: Findings, work: () => void): void {
+  try {
+    runAs({ left: budget }, work);
+  } catch (error) {
+    if (!(error instanceof CostError)) throw error;
+    findings.forbidden(error.field ?? path, error.message);
+  }
+}
+
+/** For compiling what is then cached. It was charged when its definition was written. */
+export function withoutCharge<T>(work: () => T): T {
+  return runAs(undefined, work);
+}
+
+function runAs<T>(next: Pass | undefined, work: () => T): T {
+  const outer = pass;
+  pass = next;
+  try {
+    return work();
+  } finally {
+    pass = outer;
+  }
+}
+
+/** Reports a `source` that does not compile. */
+export function checkCompiles<T>(
+  source: string,
+  path: string,
+  findings: Findings,
+  compile: (source: string) => T,
+): T | undefined {
+  try {
+    return compile(source);
+  } catch (error) {
+    if (error instanceof CostError) throw new CostError(' while compiling this field', path);
+    findings.invalid(path, source, `compilation failed: ${(error as Error).message}`);
+    return undefined;
+  }
+}
