@@ -5,10 +5,10 @@ import {
   type AccessCheck,
   ISSUED_TOKEN_PREFIX,
   type ReviewRequest,
+  untilRevoked,
 } from '../messaging/access.ts';
 import { Client } from '../messaging/client/index.ts';
 import { ADMINISTRATOR, isAdministrator, type UserInfo } from '../schemas/access/user.ts';
-import { hasCode } from '../schemas/errors.ts';
 import { attributesOf } from './attributes.ts';
 import { credentialsOf } from './identity.ts';
 import { impersonatedUser } from './impersonation.ts';
@@ -17,8 +17,6 @@ import type { IncomingMessage } from './server.ts';
 
 /** Probes and load balancers have no credentials. */
 const PUBLIC = /^\/(healthz|livez|readyz)\/?$/;
-/** A watch or stream ends at most this long after its issued credential is revoked or expires. */
-const RECHECK_MS = 10_000;
 
 /** An authorized request. */
 export interface Caller {
@@ -48,32 +46,28 @@ export async function authorizeRequest(client: Client, request: IncomingMessage)
   if (PUBLIC.test(request.url?.split('?', 1)[0] ?? '')) return { who: undefined, client };
   const { user, token } = credentialsOf(request);
   const impersonate = impersonatedUser(request);
+  const ended = new AbortController();
   let who = user;
   if (!who || impersonate || !isAdministrator(who)) {
     const { path, query } = partsOf(request);
-    const attributes = attributesOf(request.method ?? 'GET', path, query);
-    who = await checkAccess(client, { user, token, impersonate, attributes });
+    const check = {
+      user,
+      token,
+      impersonate,
+      attributes: attributesOf(request.method ?? 'GET', path, query),
+    };
+    who = await checkAccess(client, check);
+    // As in Kubernetes, a request outlives the service account token that opened it.
+    const again =
+      user || token?.startsWith(ISSUED_TOKEN_PREFIX) ? check : { user: who, attributes: check.attributes };
+    void untilRevoked(client.clock, () => checkAccess(client, again), ended.signal).then(
+      (error) => error && request.socket.destroy(),
+    );
   } else if (who.username === ADMINISTRATOR.username) return { who, client };
   const own = new Client({ ...client.door.requester, cluster: client.cluster, onBehalfOf: who });
-  const ended = new AbortController();
-  if (token?.startsWith(ISSUED_TOKEN_PREFIX)) void closeWhenRevoked(own, token, request, ended.signal);
   const release = () => {
     ended.abort();
     void own.close();
   };
   return { who, client: Object.assign(own, { kinds: client.kinds }), release };
-}
-
-async function closeWhenRevoked(
-  client: Client,
-  token: string,
-  { socket }: IncomingMessage,
-  ended: AbortSignal,
-): Promise<void> {
-  for (;;) {
-    await client.clock.sleep(RECHECK_MS, ended);
-    if (ended.aborted) return;
-    const result = await checkAccess(client, { token }).catch((error: unknown) => error);
-    if (hasCode(result, 'UNAUTHORIZED')) return void socket.destroy();
-  }
 }

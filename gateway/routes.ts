@@ -9,6 +9,7 @@ import { type Kind, SERVED_KINDS } from '../schemas/kinds.ts';
 import type { Answer } from './answers.ts';
 import { groupDocument, groupsAnswer, resourcesDocument, versionDocument } from './discovery/documents.ts';
 import { resourcesFor } from './discovery/resources.ts';
+import { healthAnswer, LIVE, readinessProbe } from './health.ts';
 import { answerObjects } from './objects/answer.ts';
 import { answerMetrics } from './objects/metrics.ts';
 import { answerBinding } from './objects/pod-parts.ts';
@@ -40,7 +41,11 @@ export function routesOf(world: WatchWorld, aggregation: Aggregation, telemetry:
     if (value) return { value };
     throw unserved();
   };
-  for (const path of ['/healthz', '/livez', '/readyz']) on(['GET'], path, () => ({ text: 'ok' }));
+  const probes = { healthz: () => LIVE, livez: () => LIVE, readyz: readinessProbe(world.client) };
+  for (const [name, probe] of Object.entries(probes)) {
+    const health: Route = async ({ query }, { check }) => healthAnswer(name, await probe(), query, check);
+    for (const path of [`/${name}`, `/${name}/:check`]) on(['GET'], path, health);
+  }
   on(['GET'], '/version', () => ({ value: versionDocument() }));
   for (const [path, route] of Object.entries(telemetry.routes())) on(['GET'], path, route);
   const { kinds } = world.client;

@@ -10,6 +10,8 @@ export const HEADER = {
   from: 'Troupe-From',
   /** From a gateway or host: the already authorized user that it writes for, as a JSON UserInfo. */
   user: 'Troupe-User',
+  /** Between hosts: the access check, as URL-encoded JSON, that a limited user's open watch must keep passing. */
+  recheck: 'Troupe-Recheck',
   /** The revision of the sender's record: a receiver refuses one lower than it has seen. */
   fence: 'Troupe-Fence',
   /** Between hosts and nodes: counts the machines that have held the node's name. */

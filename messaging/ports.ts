@@ -167,6 +167,11 @@ export interface WatchOptions {
   readonly signal?: AbortSignal;
 }
 
+export interface ReadOptions {
+  /** Has a quorum confirm the leader first. */
+  readonly confirmed?: boolean;
+}
+
 export interface BucketOptions {
   /** Values kept per key. Default 64. */
   readonly history?: number;
@@ -191,13 +196,15 @@ export interface BucketUsage {
 }
 
 /**
- * A key-value bucket with one revision over all keys. Reads come from the leader.
+ * A key-value bucket with one revision over all keys. Reads come from the leader, but one that is cut off or deposed
+ * answers with old data for a while. Only `lastRevision` and a `confirmed` get see every acknowledged write; without a
+ * quorum they fail with `UNAVAILABLE` or `TIMEOUT`.
  * Write errors: `UNSURE` (stored at most once, possibly later). All others prove that the write was not and will not
  * be stored: `STALE_REVISION`, `UNAVAILABLE` (see also `isStoreFull`), `TOO_LARGE`, `FORBIDDEN`, `NOT_FOUND`.
  */
 export interface Bucket {
   readonly name: string;
-  get(key: string): Promise<Entry | undefined>;
+  get(key: string, options?: ReadOptions): Promise<Entry | undefined>;
   /** The value a key had at this very revision, or undefined when it is not kept. */
   getRevision(key: string, revision: number): Promise<Entry | undefined>;
   /**
@@ -217,13 +224,14 @@ export interface Bucket {
    */
   trim(key: string, revision: number, options?: { readonly erase?: boolean }): Promise<void>;
   usage(): Promise<BucketUsage>;
-  /** The newest revision of the bucket, as the leader knows it. */
+  /** The newest revision of the bucket, from a leader that a quorum has confirmed. */
   lastRevision(): Promise<number>;
   /** When the bucket was created, in epoch milliseconds. A memory bucket is created again after a server restart. */
   createdAt?(): Promise<number>;
   /**
-   * Everything that happens, in order, each (key, revision) once, without gaps, over reconnections and server
-   * restarts. Ends when `signal` is aborted or the bucket is closed; throws `GONE` when `fromRevision` or the place
+   * Every retained entry, in order, each (key, revision) once, over reconnections and server restarts. A reader that
+   * lags skips what was removed meanwhile, also by the history limit, and sees only a gap in the revisions.
+   * Ends when `signal` is aborted or the bucket is closed; throws `GONE` when `fromRevision` or the place
    * to resume from is no longer kept, and the caller starts anew.
    */
   watch(options?: WatchOptions): AsyncIterable<WatchEvent>;

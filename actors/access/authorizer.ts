@@ -10,7 +10,7 @@ import type { View } from '../kernel/store/view.ts';
 import type { ViewEntry } from '../kernel/store/view-entry.ts';
 import { allows } from './rules.ts';
 
-export type PolicyHost = Pick<VerbHost, 'view' | 'bucket'>;
+export type PolicyHost = Pick<VerbHost, 'view'>;
 
 /** A role that a binding gives to a user. */
 export interface Grant {
@@ -79,8 +79,8 @@ export function grantFor(view: View, user: UserInfo, attributes: Attributes): Gr
 }
 
 /** Waits until the view has everything that is stored now. */
-export async function catchUp({ view, bucket }: PolicyHost): Promise<void> {
-  await view.reach(await bucket.lastRevision());
+export function catchUp({ view }: PolicyHost): Promise<void> {
+  return view.freshness.confirm();
 }
 
 /** A denial is confirmed against the store, so a new binding takes effect at once. Errors: `FORBIDDEN`. */

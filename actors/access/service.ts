@@ -14,6 +14,8 @@ import type { Host } from '../kernel/host.ts';
 import { authenticate, impersonate } from './authentication.ts';
 import { authorize } from './authorizer.ts';
 import { ensureDefaultRoles } from './bootstrap.ts';
+import { userOfCredential } from './credentials.ts';
+import { readiness } from './readiness.ts';
 import { review } from './reviews.ts';
 import { relayStream } from './stream-relay.ts';
 import { authorizedRequest } from './user-requests.ts';
@@ -46,7 +48,9 @@ export class AccessService {
 
   private async serveGateway(message: Message): Promise<void> {
     try {
-      message.respond(encode(await this.admitted(message, () => this.answer(message))));
+      const isProbe = parseApi(message.subject).plural === 'ready';
+      const reply = isProbe ? readiness(this.host) : this.admitted(message, () => this.answer(message));
+      message.respond(encode(await reply));
     } catch (error) {
       respondError(message, asTroupeError(error));
     }
@@ -64,7 +68,10 @@ export class AccessService {
 
   private async check(request: AccessCheck): Promise<UserInfo> {
     const { host } = this;
-    const own = request.user ?? (await authenticate(host, request.token ?? '')).user;
+    const { credential, token = '' } = request;
+    const own =
+      request.user ??
+      (credential ? await userOfCredential(host, credential) : (await authenticate(host, token)).user);
     await ensureDefaultRoles(host);
     const user = request.impersonate ? await impersonate(host, own, request.impersonate) : own;
     if (request.attributes) await authorize(host, user, request.attributes);
@@ -82,14 +89,17 @@ export class AccessService {
       if (subject !== undefined) verb = parseApi(subject).verb;
       const request = await this.admitted(message, () => authorizedRequest(this.host, message));
       if (!isStream()) world.bus.publish(request.subject, request.data, request.headers, message.reply);
-      else if (message.reply !== undefined) await relayStream(world, request, message, stopped);
+      else if (message.reply !== undefined) {
+        const check = () => this.admitted(message, () => authorizedRequest(this.host, message));
+        await relayStream(world, request, message, { signal: stopped, check });
+      }
     } catch (error) {
       if (isStream() || verb === 'watch') message.respond(new Uint8Array(), endOf(asTroupeError(error)));
       else respondError(message, asTroupeError(error));
     }
   }
 
-  /** Bounds the pending work. A host that may have missed a revocation decides nothing. */
+  /** Bounds the pending work. A host that may have missed a revocation, also for lack of a quorum, decides nothing. */
   private async admitted<T>({ data }: Message, work: () => Promise<T>): Promise<T> {
     const { isHeard, view, name, limits } = this.host;
     if (!isHeard || !view.isWhole)
@@ -102,6 +112,7 @@ export class AccessService {
       );
     this.pendingBytes += bytes;
     try {
+      await view.freshness.ensureRecent();
       return await work();
     } finally {
       this.pendingBytes -= bytes;

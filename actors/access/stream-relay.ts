@@ -1,6 +1,7 @@
 // Relays the frames of a log, exec, attach or port-forward stream between a limited user and a node. A permission for
 // the nodes' stream subjects would expose the streams of all users, so the user stays on its own inbox. Flow control
 // is end to end, and the relay buffers nothing.
+import { untilRevoked } from '../../messaging/access.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import type { Message, Subscription, Timer, World } from '../../messaging/ports.ts';
 import { WANTED } from '../../messaging/stream/ends.ts';
@@ -11,14 +12,18 @@ import { TroupeError } from '../../schemas/errors.ts';
 
 type Frame = Pick<Message, 'data' | 'headers'>;
 
-/** Sends `request`, and resolves when either side ends the stream. Rejects with an error to tell the user. */
+/**
+ * Sends `request`, and resolves when either side ends the stream. Rejects with an error to tell the user, also when
+ * `check` no longer authorizes the stream.
+ */
 export async function relayStream(
   { bus, clock }: World,
   request: Frame & { readonly subject: string },
   user: Message,
-  signal: AbortSignal,
+  { signal, check }: { readonly signal: AbortSignal; readonly check: () => Promise<unknown> },
 ): Promise<void> {
-  const cleanups: (() => void)[] = [];
+  const ended = new AbortController();
+  const cleanups = [() => ended.abort()];
   const keep = (subscription: Subscription) => cleanups.push(() => subscription.unsubscribe());
   let silence: Timer | undefined;
   const relay = (end: () => void, fail: (error: TroupeError) => void) => {
@@ -53,6 +58,7 @@ export async function relayStream(
       () => signal.removeEventListener('abort', stop),
     );
     keep(bus.subscribe(`${user.reply}.in`, toNode));
+    void untilRevoked(clock, check, ended.signal).then((error) => error && fail(error));
     expectNode();
     channel.send();
   };

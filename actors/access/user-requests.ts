@@ -32,15 +32,20 @@ export async function authorizedRequest(
   const address = parseApi(subject);
   const { verb, plural } = address;
   const message = withJsonBody(given);
+  const headers: Record<string, string> = { [HEADER.user]: userHeader(user) };
   if (plural === DISCOVERY && verb === 'get') await authorize(host, user, { verb, path: '/apis' });
   else {
     if (!servedKind(host.registry, plural)) await catchUp(host);
     const kind = servedKind(host.registry, plural);
     if (!kind) throw unknownKind(plural);
-    for (const permission of permissionsFor(kind, address, apiOptionsOf(verb, message), message.data))
-      await authorize(host, user, permission);
+    const permissions = permissionsFor(kind, address, apiOptionsOf(verb, message), message.data);
+    for (const permission of permissions) await authorize(host, user, permission);
+    // Encoded, because a name in a field selector is the user's text.
+    if (verb === 'watch')
+      headers[HEADER.recheck] = encodeURIComponent(
+        JSON.stringify({ credential, attributes: permissions[0] }),
+      );
   }
-  const headers: Record<string, string> = { [HEADER.user]: userHeader(user) };
   for (const name of PASSED_HEADERS) if (message.headers[name]) headers[name] = message.headers[name];
   // A repeated ID is answered with the stored object, so a user must not be able to repeat another's.
   if (message.headers[HEADER.id]) headers[HEADER.id] = `${credential}/${message.headers[HEADER.id]}`;

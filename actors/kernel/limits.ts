@@ -19,7 +19,7 @@ export interface KernelLimits {
   readonly tryMs: number;
   /** Compare-and-set attempts for one message before its sender is told to retry. */
   readonly commitAttempts: number;
-  /** After waiting this long for the store, a read returns cached data with a warning. */
+  /** After waiting this long for the store, a read with `resourceVersion=0` is answered from the view. */
   readonly newestMs: number;
   /** Changes kept in memory per kind, for watches that resume and for paged lists. */
   readonly watchBacklog: number;

@@ -21,10 +21,9 @@ import { type Wanted, wantedOf } from './placement/wanted.ts';
 import { budgetsOf, NEVER } from './preemption.ts';
 
 export const whyPlaced: OwnVerb = async (id, _body, { bucket, view }): Promise<PlacementReport> => {
+  await view.freshness.confirm();
   const entry = await bucket.get(keyOf(id));
   if (entry?.operation !== 'put') throw notFound(id);
-  // Everything that was stored before it was asked is to be seen.
-  await view.reach(await bucket.lastRevision());
   return reportOf(decodeRecord(entry.value, entry.key), view);
 };
 

@@ -22,7 +22,7 @@ interface Asked {
 export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router, registry }, request) => {
   const paths = registry.get(id.plural)?.kind.scale ?? REPLICAS;
   if (body === undefined || body === null || Object.keys(body).length === 0) {
-    const entry = await bucket.get(keyOf(id));
+    const entry = await bucket.get(keyOf(id), { confirmed: true });
     if (entry?.operation !== 'put') throw notFound(id);
     return scaleOf(presentRecord(decodeRecord(entry.value, entry.key), entry.revision), paths);
   }

@@ -16,7 +16,9 @@ export async function getObject({ door }: Client, asked: Asked, { kind, id }: Ta
   const resourceVersion = wholeOf(asked.query, 'resourceVersion');
   // Here it means "not older than", which a list waits for; to the verb get it means "exactly".
   if (resourceVersion) await door.list({ ...id, name: '' }, { resourceVersion, limit: 1 });
-  const { value, warnings } = await door.ask('get', id);
+  const { value, warnings } = await door.ask('get', id, {
+    options: resourceVersion === 0 ? { resourceVersion } : undefined,
+  });
   return { value: formOf(asked, kind).one(value as KubeObject), warnings };
 }
 

@@ -82,19 +82,19 @@ interface Start {
 }
 
 async function startOf({ door }: Client, id: ActorId, query: URLSearchParams): Promise<Start> {
-  const revision = wholeOf(query, 'resourceVersion') ?? 0;
+  const revision = wholeOf(query, 'resourceVersion');
   const sendInitialEvents = booleanOf(query, 'sendInitialEvents');
   const match = query.get('resourceVersionMatch');
   if (sendInitialEvents && match !== 'NotOlderThan') {
     throw invalidMatch('sendInitialEvents requires setting resourceVersionMatch to NotOlderThan');
   }
   if (match && match !== 'NotOlderThan') throw invalidMatch('a watch supports only NotOlderThan');
-  if (sendInitialEvents ?? revision === 0) {
+  if (sendInitialEvents ?? !revision) {
     const options = { ...selectorsOf(query), resourceVersion: revision };
     const page = (await door.ask('list', id, { options })).value as ObjectList;
     return { resourceVersion: page.metadata.resourceVersion, page, isMarked: sendInitialEvents };
   }
-  if (revision > 0) return { resourceVersion: String(revision) };
+  if (revision) return { resourceVersion: String(revision) };
   return { resourceVersion: (await door.list(id, { limit: 1 })).list.metadata.resourceVersion };
 }
 

@@ -218,7 +218,7 @@ export class SimProcess {
     };
     return {
       name: bucket.name,
-      get: (key) => this.awake(bucket.get(key)),
+      get: (key, options) => this.awake(bucket.get(key, options)),
       getRevision: (key, revision) => this.awake(bucket.getRevision(key, revision)),
       update: async (key, value, expected) =>
         acknowledged(key, expected, await this.awake(bucket.update(key, value, expected))),

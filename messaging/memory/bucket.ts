@@ -3,7 +3,7 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import type { BucketSettings } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
-import type { Bucket, BucketUsage, Entry, WatchEvent, WatchOptions } from '../ports.ts';
+import type { Bucket, BucketUsage, Entry, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
 import type { BucketState } from './bucket-state.ts';
 import { type Client, clockOf } from './client.ts';
 import type { ReadFate, WriteFate } from './faults.ts';
@@ -32,11 +32,12 @@ export class MemoryBucket implements Bucket {
     this.#closing = closing;
   }
 
-  async get(key: string): Promise<Entry | undefined> {
+  async get(key: string, options?: ReadOptions): Promise<Entry | undefined> {
     checkKey(key);
-    return this.#read(key, (state, nowMs, isBefore) =>
-      copyOf(isBefore ? state.history(key, nowMs).at(-2) : state.newest(key, nowMs)),
-    );
+    return this.#read(key, (state, nowMs, isDeposed) => {
+      if (isDeposed && options?.confirmed) throw this.#unconfirmed();
+      return copyOf(isDeposed ? state.history(key, nowMs).at(-2) : state.newest(key, nowMs));
+    });
   }
 
   async getRevision(key: string, revision: number): Promise<Entry | undefined> {
@@ -59,7 +60,10 @@ export class MemoryBucket implements Bucket {
   }
 
   async lastRevision(): Promise<number> {
-    return this.#read('', (state) => state.lastRevision);
+    return this.#read('', (state, _nowMs, isDeposed) => {
+      if (isDeposed) throw this.#unconfirmed();
+      return state.lastRevision;
+    });
   }
 
   async createdAt(): Promise<number> {
@@ -105,6 +109,10 @@ export class MemoryBucket implements Bucket {
     if (state) return state;
     if (this.#settings.storage === 'memory') return openState(this.#network, this.name, this.#settings);
     throw new TroupeError('NOT_FOUND', `bucket "${this.name}" no longer exists on the server`);
+  }
+
+  #unconfirmed(): TroupeError {
+    return new TroupeError('UNAVAILABLE', `bucket "${this.name}": its leader is not confirmed by a quorum`);
   }
 
   #reach(): void {

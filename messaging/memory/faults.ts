@@ -19,7 +19,7 @@ export type WriteFate = 'ok' | 'loseRequest' | 'loseReply' | { delayMs: number; 
 
 /**
  * What becomes of one read. `lose`: TIMEOUT. `before`: a leader answers that has been deposed and has not heard of it
- * yet, so that the newest value of a key is missing.
+ * yet, so that the newest value of a key is missing; a read that needs a quorum fails with UNAVAILABLE.
  */
 export type ReadFate = 'ok' | 'lose' | 'before' | { delayMs: number };
 

@@ -10,6 +10,8 @@ import type { MemoryNetwork } from './network.ts';
 
 /** Entries that may wait for the reader. */
 const MAX_WAITING = 8_192;
+/** The largest batch of a NATS watch. A reader that lags further gets only what the bucket still has. */
+const PREFETCH = 512;
 
 export interface WatchInput {
   readonly network: MemoryNetwork;
@@ -109,7 +111,7 @@ class Watch implements Observer {
     return this.#queue[this.#next]?.revision ?? Number.POSITIVE_INFINITY;
   }
 
-  /** The next entry, or undefined when the watch broke here and resumes. */
+  /** The next entry, or undefined when it was removed, or the watch broke here and resumes. */
   async take(): Promise<Entry | undefined> {
     const { network, client, name } = this.#input;
     const entry = this.#queue[this.#next]!;
@@ -119,11 +121,15 @@ class Watch implements Observer {
       this.#drop();
       return undefined;
     }
+    const isRemoved =
+      this.#queue.length - this.#next > PREFETCH &&
+      !this.#state.at(entry.key, entry.revision, network.clock.now());
     this.#next += 1;
     if (this.#next === this.#queue.length) this.#queue = [];
     else if (this.#next > 1_024) this.#queue.splice(0, this.#next);
     if (this.#queue.length === 0 || this.#next > 1_024) this.#next = 0;
     this.#cursor = entry.revision;
+    if (isRemoved) return undefined;
     if (fate !== 'ok') {
       const clock = clockOf(client, network.clock);
       await new Promise<void>((resolve) => clock.after(fate.delayMs, resolve));

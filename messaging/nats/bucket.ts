@@ -1,14 +1,14 @@
 // The Bucket port over a JetStream stream. Writes are plain publishes to the key's subject with the expected
-// revision in a header; reads go to the stream's leader, never to a follower, so that a read sees every write
-// acknowledged before it.
+// revision in a header; reads go to the stream's leader, never to a follower. quorum.ts confirms that leader.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { canTrim, isStoreFull, NEVER, staleRevision } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import { toToken } from '../identity.ts';
-import type { Bucket, BucketUsage, Entry, Headers, WatchEvent, WatchOptions } from '../ports.ts';
+import type { Bucket, BucketUsage, Entry, Headers, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
 import type { Elections } from './elections.ts';
 import type { Link } from './link.ts';
 import { isLeaderless, patiently, READ_MS } from './patience.ts';
+import { Quorum } from './quorum.ts';
 import { isRefused, REFUSAL, type Refused, refusalToError } from './refusals.ts';
 import { entryOf, type StreamApi, type StreamInfo } from './stream-api.ts';
 import { usageOf } from './usage.ts';
@@ -25,6 +25,7 @@ export interface BucketInput {
   readonly elections: Elections;
   readonly name: string;
   readonly stream: string;
+  readonly replicas: number;
   /** False for a stream with `deny_delete`, which can only be purged. */
   readonly canDelete: boolean;
   readonly writeTimeoutMs: number;
@@ -37,15 +38,18 @@ export class NatsBucket implements Bucket {
   readonly name: string;
   readonly #input: BucketInput;
   readonly #prefix: string;
+  readonly #quorum: Quorum;
 
   constructor(input: BucketInput) {
     this.name = input.name;
     this.#input = input;
     this.#prefix = `$KV.${input.name}.`;
+    this.#quorum = new Quorum({ ...input, clock: input.link.clock });
   }
 
-  async get(key: string): Promise<Entry | undefined> {
+  async get(key: string, options?: ReadOptions): Promise<Entry | undefined> {
     checkKey(key);
+    if (options?.confirmed && this.#quorum.isReplicated) await this.lastRevision();
     return this.#look({ last_by_subj: this.#prefix + key });
   }
 
@@ -86,9 +90,8 @@ export class NatsBucket implements Bucket {
     return this.#read(async () => usageOf(await api.info(stream), await api.account()));
   }
 
-  async lastRevision(): Promise<number> {
-    const info = await this.#read(() => this.#input.api.info(this.#input.stream));
-    return info.state.last_seq;
+  lastRevision(): Promise<number> {
+    return this.#read(() => this.#quorum.lastSequence());
   }
 
   async createdAt(): Promise<number> {

@@ -6,6 +6,8 @@ export const REFUSAL = {
   streamNotFound: 10059,
   streamNameInUse: 10058,
   messageNotFound: 10037,
+  sequenceNotFound: 10043,
+  messageDeleteFailed: 10057,
   consumerNotFound: 10014,
   wrongLastSequence: 10071,
   wrongLastSequenceConstant: 10164,

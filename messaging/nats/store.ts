@@ -58,6 +58,7 @@ export class NatsStore implements Store {
       elections: this.#elections,
       name,
       stream: streamOf(name),
+      replicas: info.config.num_replicas,
       canDelete: info.config.deny_delete !== true,
       writeTimeoutMs: this.#options.writeTimeoutMs,
       closing: this.#closing.signal,

@@ -54,6 +54,8 @@ export interface ClusterInfo {
     readonly name: string;
     readonly current?: boolean;
     readonly offline?: boolean;
+    /** Nanoseconds since the leader heard from it. */
+    readonly active?: number;
   }[];
 }
 
@@ -67,6 +69,11 @@ interface StoredMessage {
 
 /** A read that nobody has answered so soon is asked again, of whoever leads then. */
 const READ_TRY_MS = 750;
+
+/** Never use a sequence beyond the last: up to nats-server 2.12, applying that resets the replicas of the stream. */
+const NO_MESSAGE = { seq: 0, no_erase: true };
+/** Every subject of a bucket starts with `$KV`. */
+const NO_SUBJECT = { filter: 'troupe-barrier', seq: 2 };
 
 export class StreamApi {
   readonly #link: Link;
@@ -125,6 +132,19 @@ export class StreamApi {
     // keys that it has not delivered. This filter selects the same messages, but no `$KV.…` filter contains it.
     const filter = subject.replace('$KV.', '*.');
     await this.#ask(`STREAM.PURGE.${stream}`, { filter, seq: seq + 1 }, this.#timeoutMs);
+  }
+
+  /** Resolves when the stream's Raft group has committed a removal that matches no message. */
+  async barrier(stream: string, canDelete: boolean): Promise<void> {
+    if (!canDelete) return void (await this.#read(`STREAM.PURGE.${stream}`, NO_SUBJECT, stream));
+    try {
+      await this.#read(`STREAM.MSG.DELETE.${stream}`, NO_MESSAGE, stream);
+    } catch (error) {
+      // A file store and a memory store report it differently, both only when they apply the entry.
+      const isNotInFile =
+        isRefused(error, REFUSAL.messageDeleteFailed) && /no message found/.test(String(error));
+      if (!isNotInFile && !isRefused(error, REFUSAL.sequenceNotFound)) throw error;
+    }
   }
 
   /** Undefined if this user may not read it. */

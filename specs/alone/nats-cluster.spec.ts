@@ -188,6 +188,45 @@ async function toldUntil(world: NatsWorld, holds: (told: Durability) => boolean)
   }
 }
 
+test.each([
+  ['on_disk', 'file', false],
+  ['in_memory', 'memory', false],
+  ['deny_delete', 'file', true],
+] as const)(
+  'a leader without a quorum answers plain reads, but no confirmed one: %s',
+  async (name, storage, denies) => {
+    const world = await connect('quorum');
+    const until = clock.monotonic() + HANG_MS;
+    await repeated(() => world.store.bucket(name, { storage }), until);
+    const config = { ...(await infoOf(world, `KV_${name}`))!.config, deny_delete: denies };
+    await world.bus.request(`$JS.API.STREAM.UPDATE.KV_${name}`, text(JSON.stringify(config)), {
+      timeoutMs: HANG_MS,
+    });
+    const leader = await leaderOf(world, name);
+    const ports = { clock, random: systemRandom(), trace: silentTrace };
+    const near = await connectNats({ servers: leader.url, ...cluster.credentials, name: 'near', ...ports });
+    open.push(near);
+    const bucket = await near.store.bucket(name);
+    for (const value of ['1', '2']) await bucket.put('k', text(value));
+    expect(await Promise.all(Array.from({ length: 200 }, () => bucket.lastRevision()))).toEqual(
+      Array(200).fill(2),
+    );
+    expect(await bucket.history('k')).toHaveLength(2);
+    const repairs = await Promise.all(
+      cluster.servers.filter((one) => one !== leader).map((one) => strike(one, 'paused')),
+    );
+    try {
+      const reads = [bucket.get('k'), bucket.get('k', { confirmed: true }), bucket.lastRevision()];
+      const results = await Promise.allSettled(reads);
+      expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'rejected']);
+    } finally {
+      for (const repair of repairs) await repair();
+    }
+    expect(await repeated(() => bucket.lastRevision(), clock.monotonic() + HANG_MS)).toBe(2);
+  },
+  120_000,
+);
+
 const HOW = ['killed -9', 'paused', 'cut off'] as const;
 const FATES = (['another server', 'the leader'] as const).flatMap((which) =>
   HOW.map((how) => [which, how] as const),

@@ -52,6 +52,21 @@ describe.each(WORLDS)('a watch in %s', (_name, open) => {
     await watch.stop();
   });
 
+  test('that lags skips the versions that the history limit has removed, leaving a gap', async () => {
+    await bucket.put('cold', text('1'));
+    const watch = other.watch({ fromRevision: 1 })[Symbol.asyncIterator]();
+    await watch.next();
+    await fill(699, () => 'hot');
+    const revisions: number[] = [];
+    while (revisions.at(-1) !== 700) {
+      const { value } = await watch.next();
+      if (value.type === 'entry') revisions.push(value.entry.revision);
+    }
+    await watch.return?.();
+    expect(revisions.length).toBeLessThan(700);
+    expect(revisions.slice(-64)).toEqual(Array.from({ length: 64 }, (_, index) => 637 + index));
+  });
+
   test('of a filter sees only that', async () => {
     await bucket.put('pods.default.a', text('1'));
     await bucket.put('nodes._.n', text('2'));

@@ -18,7 +18,6 @@ import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { userOf } from '../../../messaging/user-header.ts';
 import { checkedOptions } from '../../../messaging/verb-options.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
-import { definitionKind } from '../../../schemas/custom/definition.ts';
 import { DISCOVERY } from '../../../schemas/discovery.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { converted, inVersion } from '../../../schemas/kind.ts';
@@ -174,7 +173,7 @@ export class Door {
   ): Promise<Reply | undefined> {
     const { host } = this.options;
     // The view may not show a new CustomResourceDefinition yet.
-    if (!servedKind(host.registry, given.plural)) await this.reads.caughtUp(definitionKind, 0);
+    if (!servedKind(host.registry, given.plural)) await host.view.freshness.confirm();
     if (given.plural === DISCOVERY && given.verb === 'get' && given.node === undefined) {
       return { value: discover(host.registry, given.name) };
     }

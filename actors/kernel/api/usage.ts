@@ -35,8 +35,8 @@ export async function usageReply(
   const isPods = kind.plural === 'pods';
   if (!isPods && kind.plural !== 'nodes')
     throw new TroupeError('UNSUPPORTED', `${kind.plural} have no usage metrics`);
-  const { view, bucket } = host;
-  await view.reach(await bucket.lastRevision());
+  const { view } = host;
+  await view.freshness.confirm();
   const objects = selected(view, kind.plural, criteriaOf(kind, id.namespace, options))
     .map(({ record }) => record.object)
     .filter(({ metadata }) => id.name === '' || metadata.name === id.name);

@@ -2,8 +2,10 @@
 // that is gone is noticed by the keep-alive; one that is too slow is cut off by the NATS server, not waited for here.
 // All that is sent is numbered, so that the client notices when something of it was lost on the way.
 
-import { asTroupeError, encode, HEADER } from '../../../messaging/envelope.ts';
+import { ACCESS_VERB, untilRevoked } from '../../../messaging/access.ts';
+import { answerOf, asTroupeError, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { Bus, Clock, Headers, Message } from '../../../messaging/ports.ts';
+import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -42,6 +44,7 @@ export interface WatchRequest {
   readonly from: number | 'objects' | 'now';
   readonly timeoutMs: number;
   readonly bus: Bus;
+  readonly subjects: Subjects;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
@@ -80,9 +83,11 @@ class WatchSender {
     const endsAt = clock.monotonic() + timeoutMs;
     try {
       this.listenForEnd();
+      this.reauthorize();
       await this.start();
       while (!signal.aborted && clock.monotonic() < endsAt) {
         await clock.sleep(Math.min(KEEP_ALIVE_MS, endsAt - clock.monotonic()), signal);
+        this.checkView();
         // A bookmark must not overtake earlier events.
         this.batch?.flush();
         if (this.converting?.draining) continue;
@@ -100,6 +105,28 @@ class WatchSender {
 
   private get isOpen(): boolean {
     return !this.ended.signal.aborted && !this.failure;
+  }
+
+  /** A host that has lost the store would send bookmarks for ever. Its client should resume on another. */
+  private checkView(): void {
+    if (!this.isOpen) return;
+    this.request.view.freshness.ensureRecent().catch((error: unknown) => {
+      if (this.isOpen) this.fail('UNAVAILABLE', asTroupeError(error).message);
+    });
+  }
+
+  /** Ends the watch of a limited NATS credential when it loses its permission. */
+  private reauthorize(): void {
+    const { message, bus, clock, subjects } = this.request;
+    const header = message.headers[HEADER.recheck];
+    if (header === undefined) return;
+    const subject = subjects.api(ACCESS_VERB, { plural: 'check', namespace: '', name: '' });
+    const data = Buffer.from(decodeURIComponent(header));
+    const check = async () => answerOf(await bus.request(subject, data, { timeoutMs: KEEP_ALIVE_MS }));
+    this.cleanups.push(() => this.ended.abort());
+    void untilRevoked(clock, check, this.ended.signal).then(
+      (error) => error && this.fail(error.code, error.message),
+    );
   }
 
   private listenForEnd(): void {

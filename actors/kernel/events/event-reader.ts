@@ -1,10 +1,18 @@
 // Reads Kubernetes Events. Their bucket lives in memory, so its revisions start again at 1 when NATS restarts. Clients
 // see each revision plus an offset taken from the bucket's creation time: resource versions keep growing, every host
 // computes the same ones, and one from before the restart is recognised as too old.
-import type { Bucket, Entry, WatchEvent, WatchOptions, World } from '../../../messaging/ports.ts';
+import type {
+  Bucket,
+  Entry,
+  ReadOptions,
+  WatchEvent,
+  WatchOptions,
+  World,
+} from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KernelLimits } from '../limits.ts';
 import { backlogLimits } from '../store/backlog.ts';
+import { CompactedLog } from '../store/compacted-log.ts';
 import { View } from '../store/view.ts';
 
 /** More than a bucket can take, so the revisions of one never reach the offset of the next. */
@@ -32,11 +40,11 @@ export class EventReader implements BucketReader {
     return this.opened?.view;
   }
 
-  /** Started on first use, and replaced when it has missed changes. */
+  /** Started on first use, and replaced when it has to reload. */
   view(): Promise<View> {
     if (this.opened) return this.opened.view;
     const { clock, trace } = this.world;
-    const view = new View({ bucket: this, clock, trace, ...backlogLimits(this.limits) });
+    const view = new View({ bucket: new CompactedLog(this), clock, trace, ...backlogLimits(this.limits) });
     const sweep = () => {
       view.expire(clock.now() - this.limits.eventTtlMs);
       timer = clock.after(SWEEP_MS, sweep);
@@ -47,7 +55,7 @@ export class EventReader implements BucketReader {
       timer.cancel();
       view.stop();
     };
-    view.onGap(close);
+    view.onGap((isReload) => isReload && close());
     this.opened = { view: view.start().then(() => view), close };
     this.opened.view.catch(close);
     return this.opened.view;
@@ -57,9 +65,9 @@ export class EventReader implements BucketReader {
     this.opened?.close();
   }
 
-  async get(key: string): Promise<Entry | undefined> {
+  async get(key: string, options?: ReadOptions): Promise<Entry | undefined> {
     const offset = await revisionOffset(this.bucket);
-    const entry = await this.bucket.get(key);
+    const entry = await this.bucket.get(key, options);
     return entry && shifted(entry, offset);
   }
 

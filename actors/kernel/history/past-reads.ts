@@ -9,6 +9,7 @@ import { type Criteria, passes } from '../api/listing.ts';
 import { ITEM_BYTES, pageBytes, positionOf, tokenOf } from '../api/paging.ts';
 import { notFound } from '../api/verbs.ts';
 import type { VerbHost } from '../registry/definition.ts';
+import { withoutLeader } from '../store/freshness.ts';
 import { presentRecord } from '../store/record.ts';
 import { changesOf, recordIn } from './changes.ts';
 import { indexAt, type PastIndex } from './past-index.ts';
@@ -90,6 +91,8 @@ export class PastReads {
     checkRequest(kind, options);
     const { bucket, world } = this.host;
     const since = options.since === undefined ? undefined : await this.pointOf(options.since);
+    // Confirms the leader, as `pointOf` does.
+    if (!since) await bucket.lastRevision().catch(withoutLeader);
     const entries = await bucket.history(keyOf(id));
     if (since) await indexAt(this.host, entries, since);
     if (entries.length === 0) throw notFound(id);
@@ -105,7 +108,7 @@ export class PastReads {
     const { bucket, world } = this.host;
     const point = parsePoint(given);
     if (!point) throw new TroupeError('BAD_REQUEST', 'the request names no valid revision or time');
-    const last = await bucket.lastRevision();
+    const last = await bucket.lastRevision().catch(withoutLeader);
     if (point.value <= (point.by === 'revision' ? last : world.clock.now() + SKEW_MS)) return point;
     throw new TroupeError('BAD_REQUEST', `${given} is in the future: the current revision is ${last}`);
   }

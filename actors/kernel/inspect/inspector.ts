@@ -98,7 +98,7 @@ export class Inspector {
   }
 
   private async read(id: ActorId): Promise<ActorInspection['actor']> {
-    const entry = await this.host.bucket.get(keyOf(id));
+    const entry = await this.host.bucket.get(keyOf(id), { confirmed: true });
     const stored = entry && recordIn(entry);
     if (!stored) return undefined;
     const definition = this.host.registry.get(id.plural);

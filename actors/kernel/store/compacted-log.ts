@@ -1,28 +1,54 @@
-// The object bucket as a view reads it: a watch that fails with GONE rather than skip compacted changes.
+// A bucket as a view reads it: a watch that reports every change it cannot deliver.
 //
-// NATS skips removed entries silently, so a view that missed a tombstone would keep its object for ever. Revisions
-// are consecutive, and the compactor advances the mark before it removes a tombstone. So at each gap the watch reads
-// the mark. A gap above the mark holds only values whose successors are still to come.
+// NATS skips removed entries silently: versions beyond a key's history limit, old Secret values, compacted history.
+// Revisions are consecutive, so each of these leaves a gap. A removed value has a successor, and the reader is
+// consistent again once it has read all that was stored when it last met a gap. A removed tombstone has none, but the
+// compactor advances the mark first; then the watch fails with GONE, and the reader loads the bucket again.
 import type { Bucket, WatchEvent, WatchOptions } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type CompactionMark, readMark } from './compaction-mark.ts';
 
+/** After `gap`, the entries do not add up to a state that the bucket had until the next `current`. */
+export type LogEvent = WatchEvent | { readonly type: 'gap' };
+
+type Source = Pick<Bucket, 'name' | 'get' | 'lastRevision' | 'watch'>;
+
 export class CompactedLog {
   readonly name: string;
-  private readonly bucket: Bucket;
+  private readonly bucket: Source;
 
-  constructor(bucket: Bucket) {
+  constructor(bucket: Source) {
     this.name = bucket.name;
     this.bucket = bucket;
   }
 
-  async *watch({ fromRevision, signal }: Omit<WatchOptions, 'filter'> = {}): AsyncGenerator<WatchEvent> {
+  lastRevision(): Promise<number> {
+    return this.bucket.lastRevision();
+  }
+
+  async *watch({ fromRevision, signal }: Omit<WatchOptions, 'filter'> = {}): AsyncGenerator<LogEvent> {
     let cursor = fromRevision === undefined ? yield* this.load(signal) : fromRevision - 1;
+    /** While catching up: the last revision before the first gap. A load lacks the keys written during it. */
+    let completeTo = fromRevision === undefined ? cursor : undefined;
+    let target = cursor;
+    let isTargetOutdated = completeTo !== undefined;
     for await (const event of this.bucket.watch({ fromRevision: cursor + 1, signal })) {
-      const passed = event.type === 'current' ? event.revision : event.entry.revision - 1;
-      if (passed > cursor && (await this.mark()).compactedRevision > cursor) throw compacted(cursor);
-      cursor = Math.max(cursor, event.type === 'current' ? event.revision : event.entry.revision);
-      yield event;
+      const revision = event.type === 'current' ? event.revision : event.entry.revision;
+      if (event.type === 'current' ? revision > cursor : revision !== cursor + 1) {
+        if (completeTo === undefined) yield { type: 'gap' };
+        completeTo ??= cursor;
+        isTargetOutdated = true;
+      }
+      cursor = Math.max(cursor, revision);
+      if (event.type === 'entry' || completeTo === undefined) yield event;
+      if (completeTo === undefined || cursor < target) continue;
+      if (isTargetOutdated) target = await this.bucket.lastRevision();
+      isTargetOutdated = false;
+      if (cursor < target) continue;
+      if ((await this.mark()).tombstoneRevision > completeTo)
+        throw new TroupeError('GONE', `changes after revision ${completeTo} were compacted`);
+      completeTo = undefined;
+      yield { type: 'current', revision: cursor };
     }
   }
 
@@ -32,32 +58,14 @@ export class CompactedLog {
    */
   private async *load(signal: AbortSignal | undefined): AsyncGenerator<WatchEvent, number> {
     const start = await this.bucket.lastRevision();
-    let cursor = start;
     for await (const event of this.bucket.watch({ signal })) {
       if (event.type === 'current' || event.entry.revision > start) break;
       yield event;
     }
-    // Compaction may overtake a slow load. Catching up is enough while the tombstones are still there.
-    while (!signal?.aborted) {
-      const { compactedRevision, tombstoneRevision } = await this.mark();
-      if (tombstoneRevision > start) throw compacted(start);
-      if (compactedRevision <= cursor) break;
-      const before = cursor;
-      for await (const event of this.bucket.watch({ fromRevision: cursor + 1, signal })) {
-        if (event.type === 'current') break;
-        cursor = event.entry.revision;
-        yield event;
-      }
-      if (cursor === before) throw compacted(cursor);
-    }
-    return cursor;
+    return start;
   }
 
   private mark(): Promise<CompactionMark> {
     return readMark(this.bucket);
   }
-}
-
-function compacted(revision: number): TroupeError {
-  return new TroupeError('GONE', `changes after revision ${revision} were compacted`);
 }

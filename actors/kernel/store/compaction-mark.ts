@@ -17,8 +17,8 @@ const ID: ActorId = { plural: 'compactions', namespace: '', name: 'history' };
 export const MARK_KEY = keyOf(ID);
 
 /** Both revisions are 0 in a store that was never compacted. */
-export async function readMark(bucket: Bucket): Promise<CompactionMark> {
-  return markIn((await readKept(bucket, ID))?.record);
+export async function readMark(bucket: Pick<Bucket, 'get'>): Promise<CompactionMark> {
+  return markIn((await readKept(bucket, ID, { confirmed: true }))?.record);
 }
 
 /** When `compactedRevision` was written, in epoch milliseconds; undefined if the mark does not say. */

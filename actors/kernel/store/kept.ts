@@ -1,7 +1,7 @@
 // Records that no actor stands behind, such as claims and tokens: stored beside those of actors, read and written by
 // compare and set. Decides nothing.
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
-import type { Bucket } from '../../../messaging/ports.ts';
+import type { Bucket, ReadOptions } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { type ActorRecord, decodeRecord, encodeRecord } from './record.ts';
@@ -20,9 +20,13 @@ export function keptRecord(object: KubeObject): ActorRecord {
   return { object, actor };
 }
 
-export async function readKept(bucket: Bucket, id: ActorId): Promise<Kept | undefined> {
+export async function readKept(
+  bucket: Pick<Bucket, 'get'>,
+  id: ActorId,
+  options?: ReadOptions,
+): Promise<Kept | undefined> {
   const key = keyOf(id);
-  const entry = await bucket.get(key);
+  const entry = await bucket.get(key, options);
   if (entry?.operation !== 'put') return undefined;
   return { record: decodeRecord(entry.value, key), revision: entry.revision };
 }

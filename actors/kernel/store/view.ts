@@ -3,11 +3,13 @@
 // the store; whoever needs a consistent read first waits for the revision it must have seen.
 
 import { idOfKey } from '../../../messaging/identity.ts';
-import type { Bucket, Clock, Entry, Trace } from '../../../messaging/ports.ts';
+import type { Bucket, Clock, Entry, Trace, WatchOptions } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { backOff, KERNEL_LIMITS } from '../limits.ts';
 import { Backlog, type PastChange } from './backlog.ts';
 import { type ChangeListener, ChangeListeners } from './change-listeners.ts';
+import type { LogEvent } from './compacted-log.ts';
+import { Freshness } from './freshness.ts';
 import { Recent } from './recent.ts';
 import type { ActorRecord } from './record.ts';
 import { type Change, ViewEntry } from './view-entry.ts';
@@ -18,7 +20,9 @@ const MOST_RETRY_MS = 5_000;
 const DECODED_BYTES = 4 * 1024 * 1024;
 
 export interface ViewOptions {
-  readonly bucket: Pick<Bucket, 'name' | 'watch'>;
+  readonly bucket: Pick<Bucket, 'name' | 'lastRevision'> & {
+    watch(options: WatchOptions): AsyncIterable<LogEvent>;
+  };
   readonly clock: Clock;
   readonly trace: Trace;
   /** Changes kept per kind for watchers that resume. */
@@ -28,20 +32,27 @@ export interface ViewOptions {
 }
 
 export class View {
+  readonly freshness: Freshness;
   private readonly options: ViewOptions;
   private readonly kinds = new Map<string, Map<string, ViewEntry>>();
   private readonly listeners = new ChangeListeners();
   private readonly waiting: { revision: number; wake: (error?: Error) => void }[] = [];
   private readonly stopping = new AbortController();
-  private readonly gapListeners = new Set<() => void>();
+  private readonly gapListeners = new Set<(isReload: boolean) => void>();
   private readonly backlog: Backlog;
   private readonly decoded = new Recent<ViewEntry>(DECODED_BYTES, evict);
   private readonly ownWrites = new Recent<{ value: Uint8Array; record: ActorRecord }>(DECODED_BYTES);
   private latest = 0;
   private whole = false;
+  private wasWhole = false;
 
   constructor(options: ViewOptions) {
     this.options = options;
+    this.freshness = new Freshness({
+      clock: options.clock,
+      lastRevision: () => options.bucket.lastRevision(),
+      reach: (revision) => this.reach(revision),
+    });
     this.backlog = new Backlog(options.backlog, options.backlogBytes ?? KERNEL_LIMITS.watchBacklogBytes);
   }
 
@@ -69,8 +80,8 @@ export class View {
   }
 
   /**
-   * False while a watch that began anew has not shown everything yet: what is not seen may be there. Nobody is to
-   * conclude then that something is gone.
+   * False while the view loads the bucket or catches up after a gap. Objects may be missing or outdated then, and
+   * listeners get differences, not every change.
    */
   get isWhole(): boolean {
     return this.whole;
@@ -139,8 +150,8 @@ export class View {
     return this.onChange(listener, plurals);
   }
 
-  /** Calls when the view has missed changes and is about to read the bucket again. Returns the way to stop. */
-  onGap(listener: () => void): () => void {
+  /** Calls when the view has missed changes and is about to catch up or reload. Returns the way to stop. */
+  onGap(listener: (isReload: boolean) => void): () => void {
     this.gapListeners.add(listener);
     return () => this.gapListeners.delete(listener);
   }
@@ -172,17 +183,19 @@ export class View {
         let seen = resumable ? undefined : new Set<string>();
         for await (const event of bucket.watch({ signal, fromRevision })) {
           failures = 0;
-          if (event.type === 'current') {
-            if (seen) this.beginResync();
+          if (seen?.size === 0 && this.wasWhole) this.beginResync(true);
+          if (event.type === 'entry') {
+            seen?.add(event.entry.key);
+            this.take(event.entry);
+          } else if (event.type === 'gap') {
+            // Only this watch knows when the gap is closed.
+            resumable = false;
+            this.beginResync(false);
+          } else {
             if (seen) this.dropUnseen(seen, event.revision);
-            if (seen) this.backlog.reset(Math.max(this.latest, event.revision));
             seen = undefined;
             resumable = true;
             this.caughtUp(event.revision);
-          } else {
-            if (seen) this.beginResync();
-            seen?.add(event.entry.key);
-            this.take(event.entry);
           }
         }
       } catch (error) {
@@ -194,10 +207,9 @@ export class View {
     }
   }
 
-  private beginResync(): void {
-    if (!this.whole) return;
+  private beginResync(isReload: boolean): void {
     this.whole = false;
-    for (const listener of this.gapListeners) listener();
+    for (const listener of this.gapListeners) listener(isReload);
   }
 
   private take(entry: Entry): void {
@@ -283,7 +295,9 @@ export class View {
 
   private caughtUp(revision: number): void {
     this.latest = Math.max(this.latest, revision);
+    if (!this.whole) this.backlog.reset(this.latest);
     this.whole = true;
+    this.wasWhole = true;
     this.wake();
   }
 

@@ -13,6 +13,7 @@ const WITHIN_MS = 5_000;
 
 /** Without `usedBytes` when no pod has the volume, or nobody can say. */
 export const measureClaim: OwnVerb = async (id, _body, { view, router }): Promise<MeasureAnswer> => {
+  await view.freshness.confirm();
   const claim = view.get(keyOf(id))?.record.object;
   if (!claim) throw notFound(id);
   const { volumeName: name = '' } = claim.spec as ClaimSpec;

@@ -1,6 +1,7 @@
-// What the door reads while nobody can say what is newest: what its host has seen, marked as such; never that something is
-// not there, and nothing from a host that was not listening.
+// Reads without a confirmed leader: they fail, except that a recently confirmed view answers `resourceVersion=0`.
+import { RECENT_MS } from '../../../actors/kernel/store/freshness.ts';
 import { hasCode } from '../../../schemas/errors.ts';
+import { apiWorld, configMap } from '../../support/api-world.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 
 const AGED = /^the store is not responding: serving cached data at resource version \d+$/;
@@ -23,41 +24,64 @@ const codeOf = (promise: Promise<unknown>) =>
     (error: unknown) => (hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'NOT_FOUND') ? error.code : String(error)),
   );
 
-test('an object that was seen is shown as it was seen, and said to be old', async () => {
-  const { world, client, warnings, made } = await leaderless();
-  const since = world.clock.monotonic();
-  const found = await world.clock.until(client.get('pods', 'default/web'));
-  expect(world.clock.monotonic() - since).toBeLessThan(3_000);
-  expect(found.metadata.uid).toBe(made.metadata.uid);
-  expect(warnings).toEqual([expect.stringMatching(AGED)]);
-});
+describe.each(['lose', 'before'] as const)('when reads of the store meet the fault %s', (fate) => {
+  async function cutOff() {
+    const api = await apiWorld();
+    const { resourceVersion } = (await api.until(api.client.create(configMap('a')))).metadata;
+    await api.ask('list', 'events');
+    await api.ask('list', 'configmaps');
+    api.world.network.faults = { onRead: () => fate };
+    return { ...api, resourceVersion };
+  }
 
-test('who asks while others wait in vain is told sooner; once the store answers, it is waited for again', async () => {
-  const { world, client, warnings } = await leaderless();
-  const tookMs = async () => {
-    const since = world.clock.monotonic();
-    await world.clock.until(client.get('pods', 'default/web'));
-    return world.clock.monotonic() - since;
-  };
-  expect(await tookMs()).toBeGreaterThanOrEqual(1_000);
-  expect(await tookMs()).toBeLessThan(300);
-  expect(warnings).toHaveLength(2);
-  world.network.faults = {};
-  await tookMs();
-  await world.clock.advance(10_000);
-  world.network.faults = { onRead: () => 'lose' };
-  expect(await tookMs()).toBeGreaterThanOrEqual(1_000);
-});
+  test.each([
+    ['get', 'configmaps/a'],
+    ['get', 'configmaps/missing'],
+    ['list', 'configmaps'],
+    ['history', 'configmaps/a'],
+    ['inspect', 'configmaps/a'],
+    ['list', 'events'],
+    ['get', 'events/missing'],
+    ['usage', 'pods'],
+    ['why', 'pods/missing'],
+    ['scale', 'deployments/missing'],
+    ['measure', 'persistentvolumeclaims/missing'],
+  ])('%s %s fails', async (verb, path) => {
+    const { ask } = await cutOff();
+    expect(['UNAVAILABLE', 'TIMEOUT']).toContain(await codeOf(ask(verb, path)));
+  });
 
-test('a list goes on, and says so; a watch begins with what was seen', async () => {
-  const { world, client, warnings } = await leaderless();
-  const { items } = await world.clock.until(client.list('pods'));
-  expect(items.map(({ metadata }) => metadata.name)).toEqual(['web']);
-  expect(warnings).toEqual([expect.stringMatching(AGED)]);
-  const first = client.watch('pods', {})[Symbol.asyncIterator]();
-  expect((await world.clock.until(first.next())).value).toMatchObject({ type: 'ADDED' });
-  const ended = first.return?.(undefined);
-  if (ended) await world.clock.until(ended);
+  test('reads at a revision fail', async () => {
+    const { ask, resourceVersion } = await cutOff();
+    for (const options of [{ resourceVersion }, { asOf: resourceVersion }]) {
+      expect(['UNAVAILABLE', 'TIMEOUT']).toContain(await codeOf(ask('get', 'configmaps/a', options)));
+      expect(['UNAVAILABLE', 'TIMEOUT']).toContain(await codeOf(ask('list', 'configmaps', options)));
+    }
+  });
+
+  test('resourceVersion=0 is served with a warning, until the last confirmation is too old', async () => {
+    const { world, client, until, ask } = await cutOff();
+    const options = { resourceVersion: '0' };
+    const id = { plural: 'configmaps', namespace: 'default', name: 'a' };
+    expect(await until(client.door.ask('get', id, { options }))).toMatchObject({
+      value: { metadata: { name: 'a' } },
+      warnings: [expect.stringMatching(AGED)],
+    });
+    expect((await ask('list', 'configmaps/a', options)).items).toHaveLength(1);
+    await world.clock.advance(RECENT_MS + 1);
+    expect(['UNAVAILABLE', 'TIMEOUT']).toContain(await codeOf(ask('list', 'configmaps', options)));
+  });
+
+  test('a new watch is refused, and an open one ends', async () => {
+    const { world, watch } = await cutOff();
+    const { faults } = world.network;
+    world.network.faults = {};
+    const open = await watch('configmaps', { sendInitialEvents: false });
+    world.network.faults = faults;
+    const refused = await watch('configmaps', {});
+    await world.clock.advance(15_000);
+    expect([open, refused]).toEqual([['UNAVAILABLE'], ['UNAVAILABLE']]);
+  });
 });
 
 test('that something is not there is never told from memory', async () => {

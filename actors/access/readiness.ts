@@ -1,0 +1,17 @@
+// Whether this host can serve a consistent read, for the `/readyz` of a gateway.
+import { READINESS_MS, type Readiness } from '../../messaging/access.ts';
+import type { VerbHost } from '../kernel/registry/definition.ts';
+import { succeedsWithin } from '../kernel/store/freshness.ts';
+
+export async function readiness({ bucket, view, world, isHeard }: VerbHost): Promise<Readiness> {
+  const revision = bucket.lastRevision();
+  const [hasQuorum, isCurrent] = await Promise.all([
+    succeedsWithin(world.clock, READINESS_MS, revision),
+    succeedsWithin(
+      world.clock,
+      READINESS_MS,
+      revision.then((last) => view.reach(last, READINESS_MS)),
+    ),
+  ]);
+  return { quorum: hasQuorum, view: isCurrent && isHeard };
+}

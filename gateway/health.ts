@@ -1,0 +1,63 @@
+// The health endpoints, in kube-apiserver's format. `/livez` and `/healthz` say that the process serves HTTPS.
+// `/readyz` also says that it can serve a consistent read.
+import { ACCESS_VERB, READINESS_MS, type Readiness } from '../messaging/access.ts';
+import type { Client } from '../messaging/client/index.ts';
+import { answerOf } from '../messaging/envelope.ts';
+import { hasCode } from '../schemas/errors.ts';
+import type { TextAnswer } from './answers.ts';
+import { unserved } from './objects/target.ts';
+
+/** The result of each check, by name. */
+export type Checks = Readonly<Record<string, boolean>>;
+
+export const LIVE: Checks = { ping: true };
+
+/** Probes need no credentials, so concurrent ones share one request to a host. */
+export function readinessProbe(client: Client): () => Promise<Checks> {
+  let running: Promise<Checks> | undefined;
+  return () => {
+    running ??= probe(client).finally(() => {
+      running = undefined;
+    });
+    return running;
+  };
+}
+
+async function probe({ door }: Client): Promise<Checks> {
+  const { bus, subjects } = door.requester;
+  const subject = subjects.api(ACCESS_VERB, { plural: 'ready', namespace: '', name: '' });
+  let readiness: Readiness | undefined;
+  try {
+    const reply = await bus.request(subject, new Uint8Array(), { timeoutMs: READINESS_MS + 1_000 });
+    readiness = answerOf(reply) as Readiness;
+  } catch (error) {
+    // During an upgrade: an older host serves requests, but cannot report on them.
+    if (hasCode(error, 'BAD_REQUEST')) readiness = { quorum: true, view: true };
+  }
+  const { quorum = false, view = false } = readiness ?? {};
+  return { ...LIVE, nats: bus.status === 'connected', host: readiness !== undefined, quorum, view };
+}
+
+/** With `only`, the result of that check. Errors: `NOT_FOUND` if there is no such check. */
+export function healthAnswer(
+  name: string,
+  checks: Checks,
+  query: URLSearchParams,
+  only?: string,
+): TextAnswer {
+  if (only !== undefined) {
+    if (!Object.hasOwn(checks, only)) throw unserved();
+    return checks[only] ? { text: 'ok' } : { status: 500, text: `internal server error: ${only} failed\n` };
+  }
+  const excluded = new Set(query.getAll('exclude').flatMap((names) => names.split(',')));
+  const lines = Object.entries(checks).map(([check, isOk]) => {
+    if (excluded.delete(check)) return `[+]${check} excluded: ok`;
+    return isOk ? `[+]${check} ok` : `[-]${check} failed: reason withheld`;
+  });
+  const hasFailed = lines.some((line) => line.startsWith('[-]'));
+  if (!hasFailed && !query.has('verbose')) return { text: 'ok' };
+  const unknown = [...excluded].map((check) => JSON.stringify(check)).join(',');
+  if (unknown) lines.push(`warn: some health checks cannot be excluded: no matches for ${unknown}`);
+  lines.push(`${name} check ${hasFailed ? 'failed' : 'passed'}\n`);
+  return { status: hasFailed ? 500 : 200, text: lines.join('\n') };
+}

@@ -1,0 +1,79 @@
+// Reads a stream's last sequence from a leader that a quorum still follows.
+//
+// A stream leader answers STREAM.INFO and STREAM.MSG.GET from its own copy, and one that is cut off keeps doing so for
+// up to 20 s. Only an entry in the Raft log proves a quorum. So a replicated stream first gets a barrier: a request
+// that the leader answers after committing it, and that changes nothing. It also works while the store is full.
+import { TroupeError } from '../../schemas/errors.ts';
+import type { Clock } from '../ports.ts';
+import type { StreamApi, StreamInfo } from './stream-api.ts';
+
+/** Allows for coarse timestamps. Well below the silence after which any election starts. */
+const TOLERANCE_MS = 100;
+const NANOS_PER_MS = 1_000_000;
+
+export interface QuorumOptions {
+  readonly api: Pick<StreamApi, 'info' | 'barrier'>;
+  readonly clock: Clock;
+  readonly stream: string;
+  readonly replicas: number;
+  readonly canDelete: boolean;
+}
+
+export class Quorum {
+  readonly #options: QuorumOptions;
+  #replicas: number;
+  #running: Promise<unknown> | undefined;
+  #queued: Promise<number> | undefined;
+
+  constructor(options: QuorumOptions) {
+    this.#options = options;
+    this.#replicas = options.replicas;
+  }
+
+  /** A stream with one replica cannot have a second leader. */
+  get isReplicated(): boolean {
+    return this.#replicas > 1;
+  }
+
+  /** Concurrent callers share a round, but never one that started before their call. */
+  lastSequence(): Promise<number> {
+    if (this.#queued) return this.#queued;
+    if (!this.#running) return this.#start();
+    this.#queued = this.#running.then(() => {
+      this.#queued = undefined;
+      return this.#start();
+    });
+    return this.#queued;
+  }
+
+  #start(): Promise<number> {
+    const round = this.#confirm();
+    const finish = () => {
+      this.#running = undefined;
+    };
+    this.#running = round.then(finish, finish);
+    return round;
+  }
+
+  async #confirm(): Promise<number> {
+    const { api, clock, stream, canDelete } = this.#options;
+    const startedAt = clock.monotonic();
+    const hasBarrier = this.isReplicated;
+    if (hasBarrier) await api.barrier(stream, canDelete);
+    const info = await api.info(stream);
+    this.#replicas = info.config.num_replicas;
+    if (!this.isReplicated) return info.state.last_seq;
+    if (!hasBarrier) return this.#confirm();
+    if (isFollowed(info, clock.monotonic() - startedAt + TOLERANCE_MS)) return info.state.last_seq;
+    throw new TroupeError('UNAVAILABLE', `stream ${stream}: its leader is not confirmed by a quorum`);
+  }
+}
+
+/** The leader that committed the barrier has heard from a quorum since. A deposed one that also answers has not. */
+function isFollowed({ config, cluster }: StreamInfo, withinMs: number): boolean {
+  // `active` is 0 for a replica that was never heard from.
+  const followers = (cluster?.replicas ?? []).filter(({ active = 0, current }) =>
+    active > 0 ? active <= withinMs * NANOS_PER_MS : current,
+  );
+  return Boolean(cluster?.leader) && 2 * (followers.length + 1) > config.num_replicas;
+}

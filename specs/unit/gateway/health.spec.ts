@@ -1,0 +1,73 @@
+// `/readyz`, `/livez` and HTTPS reads while a gateway's host loses the store.
+import { startHost } from '../../../actors/host.ts';
+import { healthAnswer, readinessProbe } from '../../../gateway/health.ts';
+import { clientOf } from '../../../messaging/client/index.ts';
+import { memoryNetwork, type NetworkFaults } from '../../../messaging/memory/index.ts';
+import { silentTrace, systemClock, systemRandom } from '../../../messaging/system/index.ts';
+import { apiWorld, configMap } from '../../support/api-world.ts';
+import { gatewayOf } from '../../support/gateway.ts';
+
+const MAPS = '/api/v1/namespaces/default/configmaps';
+
+test.each<[string, NetworkFaults, string[]]>([
+  ['nothing', {}, []],
+  ['a store that does not answer', { onRead: () => 'lose' }, ['quorum', 'view']],
+  ['a deposed leader', { onRead: () => 'before' }, ['quorum', 'view']],
+  ['a lagging view', { onWatch: () => ({ delayMs: 5_000 }) }, ['view']],
+  ['a lost host', { connected: (name) => name !== 'h1' }, ['host', 'quorum', 'view']],
+  ['a lost connection', { connected: (name) => name !== 'client' }, ['nats', 'host', 'quorum', 'view']],
+])('readiness reports %s, and recovers', async (_name, faults, expected) => {
+  const { world, client, until } = await apiWorld();
+  const probe = readinessProbe(client);
+  const failed = async () =>
+    Object.entries(await until(probe())).flatMap(([name, isOk]) => (isOk ? [] : [name]));
+  world.network.faults = { onWatch: faults.onWatch };
+  await until(client.create(configMap('a')));
+  world.network.faults = faults;
+  world.network.refresh();
+  expect(await failed()).toEqual(expected);
+  world.network.faults = {};
+  world.network.refresh();
+  await world.clock.advance(10_000);
+  expect(await failed()).toEqual([]);
+});
+
+test('the format is that of kube-apiserver', () => {
+  const answer = (query: string, only?: string) =>
+    healthAnswer('readyz', { ping: true, quorum: false }, new URLSearchParams(query), only);
+  const text = '[+]ping ok\n[-]quorum failed: reason withheld\nreadyz check failed\n';
+  expect(answer('')).toEqual({ status: 500, text });
+  expect(answer('exclude=quorum')).toEqual({ text: 'ok' });
+  expect(answer('verbose&exclude=quorum&exclude=etcd').text).toBe(
+    '[+]ping ok\n[+]quorum excluded: ok\nwarn: some health checks cannot be excluded: no matches for "etcd"\nreadyz check passed\n',
+  );
+  expect([answer('', 'ping').text, answer('', 'quorum').status]).toEqual(['ok', 500]);
+  expect(() => answer('', 'constructor')).toThrow('could not find');
+});
+
+test('over HTTPS, a deposed leader fails reads and /readyz, but not /livez', async () => {
+  const ports = { clock: systemClock(), random: systemRandom(), trace: silentTrace };
+  const network = memoryNetwork(ports);
+  const world = { ...ports, bus: network.bus('h1'), store: network.store('h1') };
+  await using _host = await startHost({ world, cluster: 'dev', name: 'h1' });
+  await using client = clientOf({
+    ...ports,
+    bus: network.bus('gateway'),
+    cluster: 'dev',
+    requestTimeoutMs: 200,
+  });
+  const gateway = await gatewayOf(client);
+  const statusOf = async (path: string, as?: null) => (await gateway.ask('GET', path, { as })).status;
+  try {
+    expect((await gateway.ask('GET', '/readyz?verbose', { as: null })).text).toBe(
+      '[+]ping ok\n[+]nats ok\n[+]host ok\n[+]quorum ok\n[+]view ok\nreadyz check passed\n',
+    );
+    network.faults = { onRead: () => 'before' };
+    for (const path of [MAPS, `${MAPS}/a`, `${MAPS}?watch=1`, `${MAPS}?watch=1&resourceVersion=`])
+      expect(`${path} ${await statusOf(path)}`).toMatch(/ 50[34]$/);
+    expect([await statusOf('/readyz', null), await statusOf('/livez', null)]).toEqual([500, 200]);
+  } finally {
+    network.faults = {};
+    await gateway.stop();
+  }
+});
