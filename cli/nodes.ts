@@ -15,8 +15,10 @@ export async function nodesOf(
   client: Client,
   verb: string,
   names: readonly string[],
-  { selector }: NodeSelection,
+  options: NodeSelection & { readonly all?: boolean },
 ): Promise<Node[]> {
+  // An unset shell variable must not select every node.
+  const selector = options.all ? '' : options.selector || undefined;
   if (names.length === 0 && selector === undefined) throw new UsageError(`USAGE: ${verb} NODE [flags]`);
   if (names.length > 0 && selector !== undefined) {
     throw new UsageError('cannot specify both a node name and a --selector option');

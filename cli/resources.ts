@@ -106,7 +106,7 @@ export async function pathsOf(
     throw new UsageError('name cannot be provided when a selector is specified');
   }
   if (names.length > 0) return names.map((name) => pathOf(kind, session.namespace, name));
-  if (selector === undefined && !all) return undefined;
+  if (!selector && !all) return undefined;
   const { items } = await client.list(kind.plural, { namespace: session.namespace, labelSelector: selector });
   return items.map(({ metadata }) => pathOf(kind, metadata.namespace ?? '', metadata.name));
 }

@@ -14,7 +14,7 @@ import { answerObjects } from './objects/answer.ts';
 import { answerMetrics } from './objects/metrics.ts';
 import { answerBinding } from './objects/pod-parts.ts';
 import { answerReview } from './objects/reviews.ts';
-import { unserved, type Words } from './objects/target.ts';
+import { methodNotAllowed, unserved, type Words } from './objects/target.ts';
 import type { WatchWorld } from './objects/watch.ts';
 import { openapiIndex, openapiOf } from './openapi/documents.ts';
 import { openapiV2 } from './openapi/v2.ts';
@@ -37,6 +37,15 @@ export function routesOf(world: WatchWorld, aggregation: Aggregation, telemetry:
   const router = createRouter({ ignoreTrailingSlash: true, maxParamLength: LONGEST_WORD });
   const on = (methods: readonly (typeof METHODS)[number][], path: string, route: Route) =>
     router.on([...methods], path, () => {}, route);
+  /** The other methods would otherwise reach the route of objects, which does not know the path. */
+  const only = (method: (typeof METHODS)[number], path: string, route: Route) => {
+    on([method], path, route);
+    on(
+      METHODS.filter((other) => other !== method),
+      path,
+      () => Promise.reject(methodNotAllowed()),
+    );
+  };
   const found = (value: object | undefined) => {
     if (value) return { value };
     throw unserved();
@@ -68,11 +77,11 @@ export function routesOf(world: WatchWorld, aggregation: Aggregation, telemetry:
   for (const base of ['/api/:version', '/apis/:group/:version']) {
     for (const path of pathsBelow(base)) on(METHODS, path, objects);
   }
-  on(['POST'], '/api/v1/namespaces/:namespace/bindings', (asked, { namespace }) =>
+  only('POST', '/api/v1/namespaces/:namespace/bindings', (asked, { namespace }) =>
     answerBinding(asked, namespace!),
   );
   const pod = '/api/v1/namespaces/:namespace/pods/:name';
-  on(['GET'], `${pod}/log`, ({ query, signal }, { namespace, name }) => ({
+  only('GET', `${pod}/log`, ({ query, signal }, { namespace, name }) => ({
     own: (response) => {
       const { client } = world;
       return serveLogs({ client, namespace: namespace!, name: name!, verb: 'log', query, signal }, response);
@@ -88,7 +97,7 @@ export function routesOf(world: WatchWorld, aggregation: Aggregation, telemetry:
   }
   for (const { kind, apiVersion, resource, namespaced } of REVIEWS) {
     const path = `/apis/${apiVersion}${namespaced ? '/namespaces/:namespace' : ''}/${resource}`;
-    on(['POST'], path, (asked, { namespace }) => answerReview(asked, kind, namespace));
+    only('POST', path, (asked, { namespace }) => answerReview(asked, kind, namespace));
   }
   return withProxies(world, aggregation, async (asked) => {
     const route = router.find(asked.method as (typeof METHODS)[number], asked.path);

@@ -50,8 +50,7 @@ export const command: CommandDefinition<TaintOptions> = {
     }
     const dryRun = dryRunOf(options.dryRun);
     const client = await session.client();
-    const selector = options.all ? '' : options.selector;
-    for (const { metadata } of await nodesOf(client, 'taint', args.slice(0, at), { selector })) {
+    for (const { metadata } of await nodesOf(client, 'taint', args.slice(0, at), options)) {
       const { name } = metadata;
       await again(async () => {
         const node = (await client.get('nodes', name)) as Node;

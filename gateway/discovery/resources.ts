@@ -7,6 +7,7 @@ import { byPriority } from '../../schemas/custom/custom-kind.ts';
 import { groupOf, hasStatusSubresource, resourceOf, versionOf } from '../../schemas/kind.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { METRICS_VERSION } from '../../schemas/usage.ts';
+import { hasDeleteCollection } from '../objects/target.ts';
 
 /** As in Kubernetes' `APIResourceList`. */
 export interface Resource {
@@ -104,7 +105,7 @@ function resourcesOf(served: Kind): Resource[] {
     singularName: singular,
     namespaced,
     kind,
-    verbs: ALL,
+    verbs: ALL.filter((verb) => verb !== 'deletecollection' || hasDeleteCollection(served)),
     ...(shortNames.length > 0 && { shortNames }),
     ...(categories.length > 0 && { categories }),
     ...(!served.resource && { storageVersionHash: storageVersionHash(served) }),

@@ -1,5 +1,4 @@
 // Who answers a request about objects: by its method, and by what its path names.
-import { TroupeError } from '../../schemas/errors.ts';
 import type { Answer } from '../answers.ts';
 import { isWatch } from '../attributes.ts';
 import type { Asked } from '../request.ts';
@@ -7,7 +6,7 @@ import { deleteCollection, deleteObject } from './delete.ts';
 import { answerPart } from './parts.ts';
 import { patchObject } from './patch.ts';
 import { getObject, listObjects } from './read.ts';
-import { targetOf, type Words } from './target.ts';
+import { hasDeleteCollection, methodNotAllowed, targetOf, type Words } from './target.ts';
 import { type WatchWorld, watchObjects } from './watch.ts';
 import { createObject, replaceObject } from './write.ts';
 
@@ -24,9 +23,11 @@ export async function answerObjects(world: WatchWorld, asked: Asked, words: Word
   } else {
     if (method === 'GET')
       return isWatch(query) ? watchObjects(world, asked, target) : listObjects(client, asked, target);
+    // All namespaces together can only be read.
+    if (target.kind.namespaced && target.id.namespace === '') throw methodNotAllowed();
     if (method === 'POST') return createObject(client, asked, target);
-    if (method === 'DELETE') return deleteCollection(client, asked, target, limits);
+    if (method === 'DELETE' && hasDeleteCollection(target.kind))
+      return deleteCollection(client, asked, target, limits);
   }
-  const text = 'the server does not allow this method on the requested resource';
-  throw new TroupeError('UNSUPPORTED', text);
+  throw methodNotAllowed();
 }

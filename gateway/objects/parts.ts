@@ -30,11 +30,11 @@ export function answerPart(
   if (part === 'status' && method === 'PATCH') return patchObject(client, asked, target, limits);
   if (part === 'status' && method === 'PUT') return replaceStatus(client, asked, target);
   if (part === 'scale' && ['GET', 'PUT', 'PATCH'].includes(method)) return scale(client, asked, target);
-  if (part === 'eviction' && id.plural === 'pods' && method === 'POST') return evict(client, asked, target);
-  if (part === 'token' && id.plural === 'serviceaccounts' && method === 'POST')
-    return token(client, asked, target);
-  if (['status', 'scale'].includes(part)) {
-    throw new TroupeError('UNSUPPORTED', `${method} is not supported on ${id.plural}/${part}`);
+  const resource = `${id.plural}/${part}`;
+  if (resource === 'pods/eviction' && method === 'POST') return evict(client, asked, target);
+  if (resource === 'serviceaccounts/token' && method === 'POST') return token(client, asked, target);
+  if (['status', 'scale'].includes(part) || ['pods/eviction', 'serviceaccounts/token'].includes(resource)) {
+    throw new TroupeError('UNSUPPORTED', `${method} is not supported on ${resource}`);
   }
   throw unserved();
 }

@@ -1,6 +1,8 @@
 // The paths of a kind in OpenAPI's words: as much as kubectl reads. It looks for the kind at a path to explain it, and
 // for the parameter `fieldValidation` to leave checking to the server.
+
 import type { Kind } from '../../schemas/kinds.ts';
+import { hasDeleteCollection } from '../objects/target.ts';
 import type { Schema } from './schemas.ts';
 
 const JSON_TYPE = 'application/json';
@@ -19,7 +21,7 @@ const WRITING = [
 ];
 
 /** What may be done to a collection and to one object, by method. */
-const COLLECTION = { get: 'list', post: 'post', delete: 'deletecollection' } as const;
+const COLLECTION = { get: 'list', post: 'post' } as const;
 const OBJECT = { get: 'get', put: 'put', patch: 'patch', delete: 'delete' } as const;
 
 /** Path → methods. */
@@ -40,7 +42,11 @@ export function pathsOf(
   const parameters = namespaced ? [path('namespace')] : [];
   return {
     ...(namespaced && { [`${base}/${resource}`]: operations({ get: 'list' }) }),
-    [collection]: { ...operations(COLLECTION), parameters },
+    [collection]: {
+      ...operations(COLLECTION),
+      ...(hasDeleteCollection({ plural }) && operations({ delete: 'deletecollection' })),
+      parameters,
+    },
     [`${collection}/{name}`]: { ...operations(OBJECT), parameters: [...parameters, path('name')] },
   };
 }

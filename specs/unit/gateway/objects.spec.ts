@@ -182,3 +182,47 @@ test('a long list is compressed for who reads that', async () => {
   expect(response.headers['content-encoding']).toBe('gzip');
   expect(JSON.parse(gunzipSync(Buffer.concat(chunks)).toString()).data).toEqual(data);
 });
+
+test('a path without a name or namespace changes nothing', async () => {
+  await ask('POST', '/api/v1/namespaces', { body: { metadata: { name: 'kept' } } });
+  await ask('POST', '/api/v1/namespaces/kept/secrets', { body: { metadata: { name: 's' } } });
+  const schema = { openAPIV3Schema: { type: 'object' } };
+  const versions = [{ name: 'v1', served: true, storage: true, schema }];
+  const spec = { group: 'a.dev', scope: 'Namespaced', names: { plural: 'lamps', kind: 'Lamp' }, versions };
+  const definitions = '/apis/apiextensions.k8s.io/v1/customresourcedefinitions';
+  await ask('POST', definitions, { body: { metadata: { name: 'lamps.a.dev' }, spec } });
+  const expected = {
+    'DELETE /api/v1/namespaces': 405,
+    'DELETE /api/v1/namespaces/': 405,
+    'DELETE /api/v1/namespaces//': 405,
+    'DELETE /api/v1/secrets': 405,
+    'DELETE /api/v1/secrets/': 405,
+    'DELETE /api/v1/namespaces//secrets': 405,
+    'DELETE /api/v1/namespaces//secrets/s': 404,
+    'DELETE /api/v1/status': 404,
+    'DELETE /api/v1/secrets/s': 404,
+    'POST /api/v1/secrets': 405,
+    'PUT /api/v1/namespaces/kept/secrets/': 405,
+    'DELETE /api/v1/namespaces/kept/nodes': 404,
+    'DELETE /apis/apps/v1/deployments': 405,
+    'DELETE /apis/a.dev/v1/lamps': 405,
+    'DELETE /apis/a.dev/v1/namespaces/kept/lamps': 200,
+    'DELETE /apis/scheduling.k8s.io/v1/priorityclasses?labelSelector=none': 200,
+    'DELETE /api/v1/namespaces/kept/bindings': 405,
+    'DELETE /api/v1/namespaces/kept/pods/p/eviction': 405,
+    'DELETE /api/v1/namespaces/kept/pods/p/log': 405,
+    'GET /apis/authentication.k8s.io/v1/tokenreviews': 405,
+    'GET /api/v1/namespaces/kept/secrets/s': 200,
+  };
+  const actual: Record<string, number> = {};
+  for (const request of Object.keys(expected)) {
+    const [method, path] = request.split(' ');
+    actual[request] = (await ask(method!, path!)).status;
+  }
+  expect(actual).toEqual(expected);
+  expect((await ask('GET', '/api/v1/namespaces/kept')).value.status.phase).toBe('Active');
+  const { resources } = (await ask('GET', '/api/v1')).value;
+  const verbsOf = (plural: string) => resources.find(({ name }: { name: string }) => name === plural).verbs;
+  expect(verbsOf('namespaces')).not.toContain('deletecollection');
+  expect(verbsOf('secrets')).toContain('deletecollection');
+});
