@@ -70,8 +70,9 @@ export function decode(data: Uint8Array): unknown {
   if (data.length === 0) return undefined;
   try {
     return JSON.parse(decoder.decode(data));
-  } catch (cause) {
-    throw new TroupeError('BAD_REQUEST', 'the body of the request is not JSON', { cause });
+  } catch {
+    // The parser's error quotes the text, which may be a Secret.
+    throw new TroupeError('BAD_REQUEST', 'the body of the request is not JSON');
   }
 }
 

@@ -3,7 +3,7 @@ import * as E from 'fp-ts/lib/Either.js';
 import { isMap, isScalar, isSeq, LineCounter, type Node } from 'yaml';
 import { type Cause, TroupeError } from './errors.ts';
 import { isPlainObject } from './shape.ts';
-import { hintFor, syntaxError, syntaxTrees } from './yaml/syntax.ts';
+import { hintFor, reasonOf, syntaxError, syntaxTrees } from './yaml/syntax.ts';
 import { ValueReader } from './yaml/values.ts';
 
 export { toYaml } from './yaml/print.ts';
@@ -72,7 +72,7 @@ export function parseDocuments(text: string, file: string, options: ParseOptions
       if (problem) {
         // An error at the end of the file belongs to its last line with text.
         const before = text.trimEnd().split(/\r\n?|\n/, lines.linePos(problem.pos[0]).line);
-        throw fault(file, before.length, problem.message + hintFor(before.at(-1)!));
+        throw fault(file, before.length, reasonOf(problem) + hintFor(before.at(-1)!));
       }
       const value = reader.document(tree.contents);
       const lineOf = (path: string) => lineOfPath(tree.contents!, reader, segmentsOf(path), lines);

@@ -3,10 +3,11 @@
 
 import * as E from 'fp-ts/lib/Either.js';
 import { type Cause, TroupeError } from './errors.ts';
-import { causesText, Findings, quote, REDACTED } from './findings.ts';
+import { causesText, Findings, quote } from './findings.ts';
 import type { Kind } from './kind.ts';
 import { kindOf } from './kinds.ts';
 import { checkMetadata, checkMetadataUpdate } from './metadata-rules.ts';
+import { missingType } from './missing-type.ts';
 import type { KubeObject } from './object.ts';
 import { isPlainObject } from './shape.ts';
 import { dropZeroValues, keepStoredZeroValues } from './zero-values.ts';
@@ -132,24 +133,20 @@ function kindFor(value: unknown, own?: Kind): Kind | TroupeError {
   if (!isPlainObject(value)) {
     return new TroupeError(
       'BAD_REQUEST',
-      `an object was expected, with apiVersion and kind: ${quote(value)}`,
+      `an object was expected, with apiVersion and kind: ${outlineOf(value)}`,
     );
   }
   const { apiVersion, kind } = value;
-  if (typeof kind !== 'string' || kind === '') return missing('Kind', value);
-  if (typeof apiVersion !== 'string' || apiVersion === '') return missing('apiVersion', value);
+  if (typeof kind !== 'string' || kind === '') return missingType('kind', value);
+  if (typeof apiVersion !== 'string' || apiVersion === '') return missingType('apiVersion', value);
   if (own && kind === own.kind && apiVersion === own.apiVersion) return own;
   return kindOf({ apiVersion, kind }) ?? noMatch(apiVersion, kind);
 }
 
-/** It may be a Secret that does not say so. */
-function missing(field: string, value: Record<string, unknown>): TroupeError {
-  const shown = { ...value };
-  for (const name of ['data', 'stringData']) if (name in shown) shown[name] = REDACTED;
-  if (isPlainObject(shown.metadata) && 'annotations' in shown.metadata) {
-    shown.metadata = { ...shown.metadata, annotations: REDACTED };
-  }
-  return new TroupeError('BAD_REQUEST', `Object '${field}' is missing in '${quote(shown)}'`);
+/** A list or a string may hold Secrets. */
+function outlineOf(value: unknown): string {
+  if (Array.isArray(value) && value.length > 0) return '[…]';
+  return typeof value === 'string' ? '"…"' : quote(value);
 }
 
 function noMatch(apiVersion: string, kind: string): TroupeError {

@@ -114,7 +114,7 @@ async function bodyOf(
     if (patch && more.length === 0 && (type === 'json' || isPlainObject(patch.value)))
       return patch.value as object;
   } catch (error) {
-    throw new UsageError(`unable to parse ${JSON.stringify(source!.text)}: ${(error as Error).message}`);
+    throw new UsageError((error as Error).message);
   }
   throw new UsageError('the patch must be one object');
 }

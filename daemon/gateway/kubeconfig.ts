@@ -1,5 +1,6 @@
 // The kubeconfigs of a cluster: the administrator's, with a client certificate, and a user's, with a token.
-import { parse, stringify } from 'yaml';
+import { stringify } from 'yaml';
+import { parseDocuments } from '../../schemas/manifest.ts';
 import type { ApiCertificates } from './certificates.ts';
 
 /** Names in it are the cluster's own, so that several can be merged. */
@@ -36,7 +37,9 @@ export function tokenKubeconfig(
   token: string,
   namespace?: string,
 ): string {
-  const [cluster] = (parse(adminText) as { clusters: [{ name: string }] }).clusters;
+  const [cluster] = (
+    parseDocuments(adminText, 'the kubeconfig')[0]!.value as { clusters: [{ name: string }] }
+  ).clusters;
   const name = `${username}@${cluster.name}`;
   return stringify(
     {

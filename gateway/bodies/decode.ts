@@ -48,9 +48,9 @@ function fromJson(bytes: Uint8Array): unknown {
   const text = textOf(bytes);
   try {
     return JSON.parse(text);
-  } catch (cause) {
+  } catch {
     // The reason quotes the text, which may be a Secret's.
-    throw refusal('it is not JSON', cause);
+    throw refusal('it is not JSON');
   }
 }
 

@@ -31,6 +31,8 @@ export function decodeProtobuf(bytes: Uint8Array): Values {
   try {
     return objectOf(body.subarray(MAGIC.length));
   } catch (cause) {
+    // A SyntaxError quotes the text, which may be a Secret.
+    if ((cause as Error).name === 'SyntaxError') throw refusal('an embedded object is not JSON');
     // The reader throws a RangeError where a value is longer than what is left, the text decoder a TypeError.
     throw cause instanceof TroupeError ? cause : refusal((cause as Error).message, cause);
   }

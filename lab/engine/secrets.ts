@@ -4,6 +4,8 @@ import { isPlainObject } from '../../schemas/shape.ts';
 import type { Step } from '../scenarios/scenario.ts';
 
 const LAST_APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
+/** Troupe reads these. Any other annotation may hold a copy of the values. */
+const KEPT_ANNOTATIONS = ['kubernetes.io/service-account.name', 'kubernetes.io/service-account.uid'];
 
 /** Keys whose values must have a format. */
 const FORMATTED = new Map([
@@ -11,7 +13,7 @@ const FORMATTED = new Map([
   ['.dockercfg', '{}'],
 ]);
 
-/** Idempotent. The keys stay, and every value becomes `placeholder`. */
+/** Idempotent. The keys stay, and every value and annotation becomes `placeholder`. */
 export function withoutSecretValues<T extends KubeObject>(
   objects: readonly T[],
   placeholder = 'redacted',
@@ -27,7 +29,12 @@ export function withoutSecretValues<T extends KubeObject>(
     const secret: T & { data?: unknown; stringData?: unknown } = JSON.parse(JSON.stringify(object));
     if (secret.data) secret.data = replace(secret.data, 'base64');
     if (secret.stringData) secret.stringData = replace(secret.stringData, 'utf8');
-    delete secret.metadata?.annotations?.[LAST_APPLIED];
+    const annotations = secret.metadata?.annotations;
+    if (isPlainObject(annotations)) {
+      delete annotations[LAST_APPLIED];
+      for (const key of Object.keys(annotations))
+        if (!KEPT_ANNOTATIONS.includes(key)) annotations[key] = placeholder;
+    }
     return secret;
   });
 }

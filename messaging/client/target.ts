@@ -3,6 +3,7 @@
 import { TroupeError } from '../../schemas/errors.ts';
 import { groupOf } from '../../schemas/kind.ts';
 import { BUILT_IN, type Kind } from '../../schemas/kinds.ts';
+import { missingType } from '../../schemas/missing-type.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ActorId } from '../identity.ts';
 
@@ -50,8 +51,7 @@ export function addressOf(
   }
   for (const field of ['kind', 'apiVersion'] as const) {
     if (typeof object[field] === 'string' && object[field] !== '') continue;
-    const name = field === 'kind' ? 'Kind' : field;
-    throw new TroupeError('BAD_REQUEST', `Object '${name}' is missing in '${shorten(object)}'`);
+    throw missingType(field, object);
   }
   const kind = kinds.of(object);
   if (!kind) {
@@ -65,9 +65,4 @@ export function addressOf(
     name: String(name ?? ''),
   };
   return { kind, id };
-}
-
-function shorten(value: unknown): string {
-  const text = JSON.stringify(value);
-  return text.length <= 200 ? text : `${text.slice(0, 200)}…`;
 }

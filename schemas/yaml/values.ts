@@ -43,7 +43,7 @@ export class ValueReader {
   resolve(node: Node): Node {
     if (!isAlias(node)) return node;
     const target = this.targets.get(node) ?? this.anchors.get(node.source);
-    if (!target) throw this.report.error(node, `unknown anchor "${node.source}"`);
+    if (!target) throw this.report.error(node, 'unknown anchor; quote a string that starts with "*"');
     this.targets.set(node, target);
     return target;
   }

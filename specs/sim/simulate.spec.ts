@@ -124,7 +124,7 @@ test('a result contains no Secret value, and still replays', async () => {
   const secret = (values: object) => ({
     apiVersion: 'v1',
     kind: 'Secret',
-    metadata: { name: 'db' },
+    metadata: { name: 'db', annotations: { 'deploy.example/original': JSON.stringify(values) } },
     ...values,
   });
   const objects = [

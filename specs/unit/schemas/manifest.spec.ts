@@ -79,7 +79,7 @@ const bomb = [
 test.each([
   ['a: 1\nb: c: d\n', 'line 2: Nested mappings are not allowed in compact mappings'],
   ['a:\n\tb: 1\n', 'line 2: Tabs are not allowed as indentation'],
-  ['a: *nobody\n', 'line 1: unknown anchor "nobody"'],
+  ['a: *nobody\n', 'line 1: unknown anchor; quote a string that starts with "*"'],
   [bomb, 'line 6: excessive aliasing'],
   ['a: &a\n  b: *a\n', 'line 2: nested more than 64 levels deep'],
   [`a: ${'['.repeat(100)}${']'.repeat(100)}`, 'line 1: nested more than 64 levels deep'],

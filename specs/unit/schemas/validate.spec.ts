@@ -221,7 +221,7 @@ test('a refusal carries its causes as Kubernetes does', () => {
 test('what is too deep, too long or too much is refused in a short text', () => {
   const deep = JSON.parse(`${'['.repeat(100_000)}${']'.repeat(100_000)}`);
   expect(refusal({ ...POD, extra: deep })).toBe('BAD_REQUEST the object is nested more than 64 levels deep');
-  expect(refusal({ a: deep })).toBe("BAD_REQUEST Object 'Kind' is missing in '{…}'");
+  expect(refusal({ a: deep })).toBe("BAD_REQUEST Object 'Kind' is missing in '{}'");
   expect(refusal({ ...POD, spec: 'x'.repeat(1_000_000) }).length).toBeLessThan(1000);
   const containers = Array(10_000).fill({ name: 'a' });
   expect(refusal({ ...POD, spec: { containers } }).match(/Required value|Duplicate/g)).toHaveLength(100);
