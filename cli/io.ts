@@ -30,6 +30,7 @@ export interface SourceText {
 }
 
 export interface Io {
+  /** Commands get both streams with control characters escaped in strings, but not in bytes. */
   readonly stdout: Output;
   readonly stderr: Output;
   readonly stdin: Input;

@@ -1,6 +1,8 @@
 // Says what is being waited for, on terminals, once it takes longer than a second; wiped away when the wait
 // ends.
+
 import type { Timer } from '../messaging/ports.ts';
+import { CLEAR_LINE } from './print/printable.ts';
 import type { Session } from './session.ts';
 
 const FIRST_MS = 1_000;
@@ -16,7 +18,8 @@ export async function withProgress<T>(session: Session, what: () => string, work
   const show = () => {
     shown = true;
     const seconds = Math.round((clock.monotonic() - startedMs) / 1_000);
-    io.stderr.write(`\r\x1b[K${what()} (${seconds}s)`);
+    io.stderr.write(CLEAR_LINE);
+    io.stderr.write(`${what()} (${seconds}s)`);
     timer = clock.after(EVERY_MS, show);
   };
   timer = clock.after(FIRST_MS, show);
@@ -24,6 +27,6 @@ export async function withProgress<T>(session: Session, what: () => string, work
     return await work;
   } finally {
     timer.cancel();
-    if (shown) io.stderr.write('\r\x1b[K');
+    if (shown) io.stderr.write(CLEAR_LINE);
   }
 }

@@ -7,15 +7,17 @@ import type { Action, CommandRow } from './command.ts';
 import { checkConnectionFlags, declareConnectionFlags } from './connection-flags.ts';
 import { errorText, Told, UsageError, unreachableText } from './errors.ts';
 import { groupCommands, OTHER_GROUP } from './help-groups.ts';
+import { withPrintableOutput } from './print/printable.ts';
 import { type CliWorld, type GlobalOptions, Session } from './session.ts';
 import { COMMANDS } from './table.ts';
 
 /** Runs one command line, without the program's own name; resolves to the exit code. Never throws. */
 export async function run(
   argv: readonly string[],
-  world: CliWorld,
+  given: CliWorld,
   rows: readonly CommandRow[] = COMMANDS,
 ): Promise<number> {
+  const world = { ...given, io: withPrintableOutput(given.io) };
   const outcome = { code: 0, errorCode: () => 1 };
   const { stderr } = world.io;
   try {

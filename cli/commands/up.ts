@@ -203,7 +203,7 @@ async function foreground(
   while (!signal.aborted && up.supervisor !== undefined && isAlive(up.supervisor)) {
     const size = await sizeOf(log);
     if (size > shown)
-      for await (const chunk of createReadStream(log, { start: shown, end: size - 1 }))
+      for await (const chunk of createReadStream(log, { start: shown, end: size - 1, encoding: 'utf8' }))
         io.stderr.write(chunk);
     shown = size;
     await clock.sleep(LOOK_MS, signal);

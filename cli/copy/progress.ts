@@ -1,4 +1,5 @@
 // How much has been copied, on a terminal.
+import { CLEAR_LINE } from '../print/printable.ts';
 import type { Session } from '../session.ts';
 
 const EVERY_MS = 200;
@@ -21,10 +22,11 @@ export class CopyProgress {
     if (!io.stderr.isTty || clock.monotonic() - this.#shownAt < EVERY_MS) return;
     this.#shownAt = clock.monotonic();
     this.#isShown = true;
-    io.stderr.write(`\r\x1b[K${(this.#bytes / MIB).toFixed(1)} MiB copied`);
+    io.stderr.write(CLEAR_LINE);
+    io.stderr.write(`${(this.#bytes / MIB).toFixed(1)} MiB copied`);
   }
 
   end(): void {
-    if (this.#isShown) this.#session.io.stderr.write('\r\x1b[K');
+    if (this.#isShown) this.#session.io.stderr.write(CLEAR_LINE);
   }
 }

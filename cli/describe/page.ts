@@ -1,6 +1,6 @@
 // A description under way: indented lines with tabs between their columns, aligned when all is said.
 
-import { printable } from '../print/table.ts';
+import { printable } from '../print/printable.ts';
 import { alignTabs, DESCRIBE_TABS } from '../print/tabs.ts';
 import { longTime } from '../print/time.ts';
 

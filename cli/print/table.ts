@@ -3,6 +3,7 @@
 
 import type { Column } from '../../schemas/columns/column.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { printable } from './printable.ts';
 import { lengthOf, TABLE_TABS } from './tabs.ts';
 
 export interface TableOptions {
@@ -74,13 +75,4 @@ export function labelsText(labels: Readonly<Record<string, string>> | undefined,
 /** A line break or an escape sequence in somebody's text must not break the table or the terminal. */
 export function oneLine(text: string): string {
   return printable(text).replace(/[\n\t]/g, (character) => (character === '\n' ? '\\n' : ' '));
-}
-
-/** Control characters but tab and line feed shown as `^[`, as kubectl does. */
-export function printable(text: string): string {
-  return text.replace(/\p{Cc}/gu, (character) => {
-    if (character === '\n' || character === '\t') return character;
-    const code = character.charCodeAt(0);
-    return code === 0x7f ? '^?' : code < 0x20 ? `^${String.fromCharCode(code + 64)}` : '';
-  });
 }

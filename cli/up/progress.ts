@@ -4,11 +4,11 @@
 
 import type { Output, Step } from '../../daemon/reporting.ts';
 import type { Clock, Timer } from '../../messaging/ports.ts';
+import { CLEAR_LINE } from '../print/printable.ts';
 
 const FIRST_MS = 1_000;
 /** Where lines cannot be overwritten, they come less often. */
 const EACH_MS = { terminal: 1_000, file: 5_000 };
-const CLEAR = '\r\u001b[K';
 
 export class Progress {
   readonly #out: Output;
@@ -34,7 +34,8 @@ export class Progress {
     let timer: Timer;
     const tick = () => {
       const line = `${shown} … ${Math.round(seconds())} s`;
-      out.write(out.isTty ? `${CLEAR}${line}` : `${line}\n`);
+      if (out.isTty) out.write(CLEAR_LINE);
+      out.write(out.isTty ? line : `${line}\n`);
       isLive = out.isTty;
       timer = clock.after(out.isTty ? EACH_MS.terminal : EACH_MS.file, tick);
     };
@@ -45,7 +46,7 @@ export class Progress {
       },
       done: (line) => {
         timer.cancel();
-        if (isLive) out.write(CLEAR);
+        if (isLive) out.write(CLEAR_LINE);
         if (line !== undefined) out.write(`${line} (${seconds().toFixed(1)} s)\n`);
       },
     };

@@ -1,4 +1,5 @@
-import { printable, Table } from '../../../cli/print/table.ts';
+import { printable } from '../../../cli/print/printable.ts';
+import { Table } from '../../../cli/print/table.ts';
 import { alignTabs, DESCRIBE_TABS, TABLE_TABS } from '../../../cli/print/tabs.ts';
 import { longTime, parseDuration } from '../../../cli/print/time.ts';
 import { ageOf, humanDuration } from '../../../schemas/columns/age.ts';
@@ -139,7 +140,7 @@ describe('tables', () => {
     expect(table.rows([short], NOW_MS)).toBe('web    0/1     Pending            0             2s\n');
   });
   test('text from outside cannot move the cursor', () => {
-    expect(printable('a\x1b[2Jb\u009b\x7f\tc')).toBe('a^[[2Jb^?\tc');
+    expect(printable('a\x1b[2Jb\u009b\x7f\tc')).toBe('a^[[2Jb\\u009b\\u007f\tc');
     const evil = { ...podEvents[0]!, message: 'one\ntwo\x1b]0;x\x07' };
     expect(tableText('events', [evil], { noHeaders: true })).toContain('one\\ntwo^[]0;x^G\n');
   });
