@@ -24,8 +24,6 @@ export const GATEWAY_LIMITS = {
   watchMs: 1_800_000,
   /** Answers under way when the gateway ends have so long. */
   endMs: 2_000,
-  /** How often a patch is worked out anew because the object has changed: each time, another one has got through. */
-  patchAttempts: 50,
   /** Objects of a collection that are deleted at a time. */
   deletionsAtOnce: 20,
 } as const;

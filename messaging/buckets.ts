@@ -66,3 +66,12 @@ export function storeFull(advice: string, cause?: unknown): TroupeError {
 export function isStoreFull(error: unknown): boolean {
   return hasCode(error, 'UNAVAILABLE') && error.details.storeFull === true;
 }
+
+/** A delete marker has an empty body, which every KV client expects. Its value is a header, and NATS limits those. */
+export const MAX_MARKER_BYTES = 60 * 1024;
+
+/** Errors: `TOO_LARGE`. */
+export function checkMarker(key: string, value: Uint8Array): void {
+  if (value.length <= MAX_MARKER_BYTES) return;
+  throw new TroupeError('TOO_LARGE', `${key}: a delete marker may carry at most ${MAX_MARKER_BYTES} bytes`);
+}

@@ -4,8 +4,10 @@ import { fromStatus, isStatus, type Status, TroupeError } from '../schemas/error
 import type { Headers, Message } from './ports.ts';
 
 export const HEADER = {
-  /** Identifies the message for deduplication; a sender that repeats itself keeps it. */
+  /** Identifies the request; every copy has the same. Without a session, it is the idempotency key of a write. */
   id: 'Troupe-Id',
+  /** The number of a write in its sender's session; see `session.ts`. */
+  session: 'Troupe-Session',
   /** Who sent it: `host/h1`, `node/n1`, `pods.default.web`. */
   from: 'Troupe-From',
   /** From a gateway or host: the already authorized user that it writes for, as a JSON UserInfo. */

@@ -141,7 +141,7 @@ export interface Bus {
 
 export interface Entry {
   readonly key: string;
-  /** Empty for deletions. */
+  /** For a deletion, the value given to {@link Bucket.delete}. */
   readonly value: Uint8Array;
   readonly revision: number;
   readonly operation: 'put' | 'delete';
@@ -214,8 +214,11 @@ export interface Bucket {
   update(key: string, value: Uint8Array, expected: number): Promise<number>;
   /** Writes without comparing. Only for what has one writer by nature, such as a heartbeat. */
   put(key: string, value: Uint8Array): Promise<number>;
-  /** Compare and delete; leaves a marker that watchers see. Returns the marker's revision. */
-  delete(key: string, expected: number, user?: string): Promise<number>;
+  /**
+   * Compare and delete; leaves a marker that watchers see. Returns the marker's revision. The marker carries `value`:
+   * printable ASCII, of at most `MAX_MARKER_BYTES` (buckets.ts).
+   */
+  delete(key: string, expected: number, user?: string, value?: Uint8Array): Promise<number>;
   /** Kept entries of one key, oldest first, deletions included. */
   history(key: string): Promise<Entry[]>;
   /**

@@ -23,7 +23,7 @@ export const HEADER_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   create: WRITE,
   apply: [...WRITE, 'resourceVersion', 'subresource', 'serverSide', 'force'],
   replace: [...WRITE, 'resourceVersion', 'subresource'],
-  patch: [...WRITE, 'resourceVersion', 'subresource'],
+  patch: [...WRITE, 'resourceVersion', 'subresource', 'patchType'],
   delete: DELETE_OPTIONS,
   evict: DELETE_OPTIONS,
   scale: [...WRITE, 'resourceVersion'],
@@ -70,6 +70,7 @@ const oneOf = (...words: string[]): Rule => [
 const RULES: Readonly<Record<string, Rule>> = {
   fieldValidation: oneOf('Strict', 'Warn', 'Ignore'),
   fieldManager: TEXT,
+  patchType: oneOf('merge', 'json', 'strategic'),
   serverSide: FLAG,
   force: FLAG,
   labelSelector: TEXT,
@@ -116,6 +117,28 @@ export function isDryRun(options: { readonly dryRun?: unknown } | undefined): bo
     'BAD_REQUEST',
     `dryRun: Invalid value: ${quoted(options?.dryRun)}: must be "All" or true`,
   );
+}
+
+const MUTATIONS = new Set(['create', 'apply', 'replace', 'patch', 'delete', 'evict', 'scale', 'send', 'ask']);
+
+/** True if the request can change an object, so that it must be applied at most once. Never throws. */
+export function isMutation(
+  verb: string,
+  body: unknown,
+  options: { readonly dryRun?: unknown } = {},
+): boolean {
+  if (!MUTATIONS.has(verb)) return false;
+  const fields = (body ?? {}) as { dryRun?: unknown; deleteOptions?: { dryRun?: unknown } };
+  if (verb === 'scale' && Object.keys(fields).length === 0) return false;
+  const inBody =
+    verb === 'delete' ? fields.dryRun : verb === 'evict' ? fields.deleteOptions?.dryRun : undefined;
+  return !asksDryRun(options) && !asksDryRun({ dryRun: inBody });
+}
+
+/** Like {@link isDryRun}, but false for an invalid value, which the verb refuses later. */
+export function asksDryRun(options: { readonly dryRun?: unknown } | undefined): boolean {
+  const dryRun = options?.dryRun;
+  return !!dryRun && [dryRun].flat().some((value) => value === true || value === 'All');
 }
 
 /** DeleteOptions from a body and the header together. A dry run in either counts. Errors: `BAD_REQUEST`. */

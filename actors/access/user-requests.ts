@@ -15,7 +15,7 @@ import { userOfCredential } from './credentials.ts';
 import { permissionsFor } from './nats-verbs.ts';
 
 /** The user's other headers are dropped. */
-const PASSED_HEADERS = [HEADER.options, HEADER.timeout, HEADER.window, HEADER.traceparent];
+const PASSED_HEADERS = [HEADER.options, HEADER.session, HEADER.timeout, HEADER.window, HEADER.traceparent];
 
 /** Errors: `UNAUTHORIZED`, `FORBIDDEN`, `BAD_REQUEST`, `UNSUPPORTED`. */
 export async function authorizedRequest(

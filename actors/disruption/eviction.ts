@@ -2,10 +2,12 @@
 // and grants by its own commit; then the pod is told. Repeating it does no harm: a pod is granted to leave once.
 
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
+import { wasApplied } from '../../messaging/outcome.ts';
 import { checkedOptions, deleteOptionsOf, type Options } from '../../messaging/verb-options.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { matches } from '../../schemas/selector.ts';
+import { settleRefusal } from '../kernel/api/refusals.ts';
 import { notFound } from '../kernel/api/verbs.ts';
 import type { OwnVerb, VerbHost } from '../kernel/registry/definition.ts';
 import { decodeRecord, objectRevisionOf, stateOf } from '../kernel/store/record.ts';
@@ -24,23 +26,29 @@ const BUDGETS = 'poddisruptionbudgets';
 
 /** The body is a `policy/v1` Eviction, or nothing. Errors: `TOO_MANY_REQUESTS` when the budget refuses. */
 export const evictPod: OwnVerb = async (id, given, host, request) => {
-  const options = optionsOf(id, given, request.options);
+  await evict(id, given, host, request)
+    .catch((error: unknown) => settleRefusal(host.router, id, 'pod.evict', request, error))
+    .catch((error: unknown) => {
+      if (!wasApplied(error)) throw error;
+    });
+  return { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Success', code: 201 };
+};
+
+const evict: OwnVerb = async (id, given, host, { options: header, ...sender }) => {
+  const options = optionsOf(id, given, header);
   const { pod, revision } = await podAt(id, host);
   checkPreconditions(options, id, pod, revision);
-  const isDryRun = options.dryRun;
-  if (isBudgeted(pod)) await claim(id, pod, host, isDryRun);
+  if (isBudgeted(pod)) await claim(id, pod, host, options.dryRun);
+  if (options.dryRun) return;
   const { gracePeriodSeconds: graceSeconds } = options;
-  if (!isDryRun) {
-    const event = {
-      type: 'pod.evict',
-      uid: pod.metadata.uid,
-      reason: 'EvictionByEvictionAPI',
-      message: 'Eviction API: evicting',
-      ...(graceSeconds === undefined ? {} : { graceSeconds }),
-    };
-    await host.router.ask(id, event, { from: 'api', user: request.user, traceparent: request.traceparent });
-  }
-  return { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Success', code: 201 };
+  const event = {
+    type: 'pod.evict',
+    uid: pod.metadata.uid,
+    reason: 'EvictionByEvictionAPI',
+    message: 'Eviction API: evicting',
+    ...(graceSeconds === undefined ? {} : { graceSeconds }),
+  };
+  await host.router.ask(id, event, { ...sender, from: 'api' });
 };
 
 function optionsOf({ name, namespace }: ActorId, given: unknown, header: Options | undefined): DeleteOptions {

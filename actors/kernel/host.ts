@@ -101,10 +101,10 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.incarnation = random.uuid();
     const newId = () => this.nextId();
     const isHosted = (plural: string) => this.registry.get(plural)?.isHosted === true;
-    this.router = new Router({ bus, clock, subjects: this.subjects, limits, newId, isHosted });
     this.view =
       options.view ??
       new View({ bucket: new CompactedLog(this.bucket), clock, trace, ...backlogLimits(limits) });
+    this.router = new Router({ ...world, subjects: this.subjects, limits, newId, isHosted, view: this.view });
     const source = { component: 'troupe-host', instance: name, inFlight: limits.notesInFlight };
     this.notes = new Notes({ ...source, bucket: buckets.events, clock, trace });
     this.sharedRule = options.sharedRule;

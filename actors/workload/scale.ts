@@ -38,6 +38,7 @@ export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router, 
     from: 'api',
     options,
     id: request.id,
+    identity: request.identity,
     user: request.user,
     traceparent: request.traceparent,
   };

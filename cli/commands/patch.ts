@@ -82,12 +82,7 @@ async function patch(session: Session, args: string[], options: PatchCommandOpti
         type: MEDIA_TYPES[type]!,
         options: { subresource, fieldManager: 'troupe-patch', dryRun: dryRun === 'server' },
       };
-      const id = targetOf(kind, path);
-      const answer =
-        type === 'merge'
-          ? client.door.ask('patch', id, { ...request, body })
-          : client.door.patch(id, request);
-      const { value, headers } = await answer;
+      const { value, headers } = await client.door.patch(targetOf(kind, path), request);
       const isSame = headers[HEADER.result] === 'unchanged';
       const what = isSame ? 'patched (no change)' : 'patched';
       const mark = dryRun === 'server' ? ' (server dry run)' : '';

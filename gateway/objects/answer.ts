@@ -14,11 +14,11 @@ export async function answerObjects(world: WatchWorld, asked: Asked, words: Word
   const { limits } = world;
   const { client, method, query } = asked;
   const target = await targetOf(words, client.kinds);
-  if (target.part !== '') return answerPart(client, asked, target, limits);
+  if (target.part !== '') return answerPart(client, asked, target);
   if (target.id.name !== '') {
     if (method === 'GET') return getObject(client, asked, target);
     if (method === 'PUT') return replaceObject(client, asked, target);
-    if (method === 'PATCH') return patchObject(client, asked, target, limits);
+    if (method === 'PATCH') return patchObject(client, asked, target);
     if (method === 'DELETE') return deleteObject(client, asked, target);
   } else {
     if (method === 'GET')

@@ -21,11 +21,11 @@ export async function deleteObject(client: Client, asked: Asked, target: Target)
   const order = await orderOf(asked);
   const object = await deleted(client, id, order);
   // A client that is told of an object waits until that one has gone.
-  if (object?.metadata.deletionTimestamp && order.options.dryRun === undefined && isStaying(object)) {
+  if (object.metadata.deletionTimestamp && order.options.dryRun === undefined && isStaying(object)) {
     return { value: formOf(asked, kind).one(object) };
   }
   const [group = ''] = kind.apiVersion.includes('/') ? kind.apiVersion.split('/') : [];
-  const details = { name: id.name, group, kind: id.plural, uid: object?.metadata.uid };
+  const details = { name: id.name, group, kind: id.plural, uid: object.metadata.uid };
   return { value: { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success', details } };
 }
 
@@ -53,18 +53,9 @@ export async function deleteCollection(
   return { value: formOf(asked, kind).list({ metadata, items }) };
 }
 
-/** Undefined when an attempt whose answer was lost has done it. */
-async function deleted(
-  { door }: Client,
-  id: ActorId,
-  { body, options }: Order,
-): Promise<KubeObject | undefined> {
-  try {
-    return (await door.ask('delete', id, { body, options })).value as KubeObject;
-  } catch (error) {
-    if (!hasCode(error, 'NOT_FOUND') || error.details.repeated !== true) throw error;
-    return undefined;
-  }
+/** The deleted object, or a Status if the reply that held it was lost. */
+async function deleted({ door }: Client, id: ActorId, { body, options }: Order): Promise<KubeObject> {
+  return (await door.ask('delete', id, { body, options })).value as KubeObject;
 }
 
 /** It goes at once when it was given no time and nobody holds it. */

@@ -1,13 +1,12 @@
 // What belongs to an object and is asked for by a path of its own: its status, its scale, the eviction of a pod.
 
+import { again } from '../../messaging/client/again.ts';
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { hasStatusSubresource } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { difference } from '../../schemas/patch/difference.ts';
-import { patched } from '../../schemas/patch/patched.ts';
+import { PATCH_MEDIA_TYPES, patched } from '../../schemas/patch/patched.ts';
 import type { ValueAnswer } from '../answers.ts';
-import type { GatewayLimits } from '../limits.ts';
 import { type Asked, mediaTypeOf } from '../request.ts';
 import { patchObject } from './patch.ts';
 import { answerPodPart, POD_PARTS } from './pod-parts.ts';
@@ -15,19 +14,14 @@ import { getObject } from './read.ts';
 import { type Target, unserved } from './target.ts';
 import { isTrial, writeOptions, written } from './write.ts';
 
-export function answerPart(
-  client: Client,
-  asked: Asked,
-  target: Target,
-  limits: GatewayLimits,
-): Promise<ValueAnswer> {
+export function answerPart(client: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
   const { method } = asked;
   const { part, id } = target;
-  if (id.plural === 'pods' && POD_PARTS.includes(part)) return answerPodPart(client, asked, target, limits);
+  if (id.plural === 'pods' && POD_PARTS.includes(part)) return answerPodPart(client, asked, target);
   // A status request returns the whole object, so a rule for `*/status` would otherwise read Secrets.
   if (part === 'status' && !hasStatusSubresource(target.kind)) throw unserved();
   if (part === 'status' && method === 'GET') return getObject(client, asked, target);
-  if (part === 'status' && method === 'PATCH') return patchObject(client, asked, target, limits);
+  if (part === 'status' && method === 'PATCH') return patchObject(client, asked, target);
   if (part === 'status' && method === 'PUT') return replaceStatus(client, asked, target);
   if (part === 'scale' && ['GET', 'PUT', 'PATCH'].includes(method)) return scale(client, asked, target);
   const resource = `${id.plural}/${part}`;
@@ -41,14 +35,17 @@ export function answerPart(
 
 async function replaceStatus({ door }: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
   const { status = {}, metadata } = ((await asked.body()) ?? {}) as Partial<KubeObject>;
-  const current = (await door.ask('get', target.id)).value as KubeObject;
   const options = {
     ...writeOptions(asked),
     subresource: 'status',
-    resourceVersion: metadata?.resourceVersion ?? current.metadata.resourceVersion,
+    resourceVersion: metadata?.resourceVersion,
   };
-  const body = { status: difference(current.status ?? {}, status) };
-  return written(asked, target, await door.ask('patch', target.id, { body, options }));
+  const patch = [{ op: 'add', path: '/status', value: status }];
+  return written(
+    asked,
+    target,
+    await door.patch(target.id, { patch, type: PATCH_MEDIA_TYPES.json, options }),
+  );
 }
 
 /** kubectl patches it; controllers replace it. */
@@ -56,13 +53,20 @@ async function scale({ door }: Client, asked: Asked, { id }: Target): Promise<Va
   const read = async () => (await door.ask('scale', id, { body: {} })).value as KubeObject;
   if (asked.method === 'GET') return { value: await read() };
   const given = await asked.body();
-  const current = asked.method === 'PATCH' ? await read() : undefined;
-  const body = current ? patched(current, given, mediaTypeOf(asked)) : (given as KubeObject);
-  if (current && body.metadata.resourceVersion === current.metadata.resourceVersion) {
-    // Who names none means the object as it will be.
-    body.metadata = { ...body.metadata, resourceVersion: undefined };
-  }
-  return { value: (await door.ask('scale', id, { body, options: writeOptions(asked) })).value };
+  const write = async (body: unknown) => {
+    return { value: (await door.ask('scale', id, { body, options: writeOptions(asked) })).value };
+  };
+  if (asked.method === 'PUT') return write(given);
+  const type = mediaTypeOf(asked);
+  const patch = async () => {
+    const current = await read();
+    const { metadata, ...rest } = patched(current, given, type);
+    // The result of a JSON patch can depend on the Scale that was read. Other patches only set the replicas.
+    const isPinned =
+      type === PATCH_MEDIA_TYPES.json || metadata.resourceVersion !== current.metadata.resourceVersion;
+    return write({ ...rest, metadata: { ...metadata, ...(!isPinned && { resourceVersion: undefined }) } });
+  };
+  return type === PATCH_MEDIA_TYPES.json ? again(patch) : patch();
 }
 
 async function token({ door }: Client, asked: Asked, { id }: Target): Promise<ValueAnswer> {

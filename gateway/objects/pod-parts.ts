@@ -4,7 +4,6 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { ValueAnswer } from '../answers.ts';
-import type { GatewayLimits } from '../limits.ts';
 import type { Asked } from '../request.ts';
 import { patchObject } from './patch.ts';
 import { getObject } from './read.ts';
@@ -29,12 +28,7 @@ export async function answerBinding(asked: Asked, namespace: string): Promise<Va
   return BOUND;
 }
 
-export async function answerPodPart(
-  client: Client,
-  asked: Asked,
-  target: Target,
-  limits: GatewayLimits,
-): Promise<ValueAnswer> {
+export async function answerPodPart(client: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
   const { id, part } = target;
   const write = (body: unknown) =>
     client.door.ask('patch', id, { body, options: { ...writeOptions(asked), subresource: part } });
@@ -47,7 +41,7 @@ export async function answerPodPart(
       return getObject(client, asked, target);
     case 'PATCH resize':
     case 'PATCH ephemeralcontainers':
-      return patchObject(client, asked, target, limits);
+      return patchObject(client, asked, target);
     case 'PUT resize':
       return written(asked, target, await write(await asked.body()));
     case 'PUT ephemeralcontainers': {

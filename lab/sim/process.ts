@@ -223,8 +223,8 @@ export class SimProcess {
       update: async (key, value, expected) =>
         acknowledged(key, expected, await this.awake(bucket.update(key, value, expected))),
       put: (key, value) => this.awake(bucket.put(key, value)),
-      delete: async (key, expected, user) =>
-        acknowledged(key, expected, await this.awake(bucket.delete(key, expected, user))),
+      delete: async (key, expected, user, value) =>
+        acknowledged(key, expected, await this.awake(bucket.delete(key, expected, user, value))),
       history: (key) => this.awake(bucket.history(key)),
       trim: (key, revision, options) => this.awake(bucket.trim(key, revision, options)),
       usage: () => this.awake(bucket.usage()),

@@ -2,7 +2,7 @@
 // nothing but its open streams; every answer comes from the cluster. Used by the command line, the library
 // and the specs alike.
 
-import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PlacementReport } from '../../schemas/placement-report.ts';
 import type { MetricsList } from '../../schemas/usage.ts';
@@ -10,6 +10,7 @@ import { sharedEnding } from '../ending.ts';
 import { HEADER } from '../envelope.ts';
 import type { ObjectHistory, PointInTime } from '../history.ts';
 import type { Clock } from '../ports.ts';
+import { Session } from '../session.ts';
 import { subjectsOf } from '../subjects.ts';
 import { checkedOptions, isDryRun } from '../verb-options.ts';
 import { Discovery } from './discovery.ts';
@@ -54,13 +55,12 @@ import { watchObjects } from './watching.ts';
 const WATCH_OPTIONS = ['namespace', 'labelSelector', 'fieldSelector', 'resourceVersion', 'signal'];
 
 /**
- * A client of one cluster. Unanswered requests are retried until `requestTimeoutMs` has passed, with the same
- * request ID, so that each is applied only once. All errors are {@link TroupeError}s: `NOT_FOUND`,
- * `ALREADY_EXISTS`, `CONFLICT`, `INVALID`, … from the cluster; `UNAVAILABLE` if no host responds; `TIMEOUT` if
- * the outcome is unknown.
+ * A client of one cluster. Unanswered requests are retried until `requestTimeoutMs` has passed, and each is applied
+ * at most once. All errors are {@link TroupeError}s: `NOT_FOUND`, `ALREADY_EXISTS`, `CONFLICT`, `INVALID`, … and
+ * `UNAVAILABLE` mean that a write was not applied; `TIMEOUT` means that its outcome is unknown.
  *
  * @example
- * await using client = clientOf({ bus, clock: systemClock(), random: systemRandom(), cluster: 'dev' });
+ * await using client = await connect({ servers: 'nats://127.0.0.1:4222', cluster: 'dev' });
  * const [{ result }] = await client.apply(await readFile('web.yaml', 'utf8')); // 'created'
  * await client.pod('default/web').until((pod) => pod.status?.phase === 'Running', { withinMs: 30_000 });
  * for await (const fact of client.facts('pods.default.*')) console.log(fact.type, fact.subject);
@@ -84,7 +84,8 @@ export class Client implements AsyncDisposable {
     const { signal } = this.#closing;
     const { onRepeat = () => {}, onWarning = () => {} } = options;
     const subjects = subjectsOf(cluster);
-    this.#requester = { ...options, subjects, requestTimeoutMs, onRepeat, onWarning, signal };
+    const { session = new Session() } = options;
+    this.#requester = { ...options, session, subjects, requestTimeoutMs, onRepeat, onWarning, signal };
     this.kinds = new Discovery(this.#requester);
     this.#streams = new PodStreams(this.#requester);
     this.door = new Door(this.#requester);
@@ -106,7 +107,11 @@ export class Client implements AsyncDisposable {
   ): Promise<Applied[]> {
     const applied: Applied[] = [];
     const objects = objectsOf(desired, this.#requester.onWarning);
-    for (const object of objects) applied.push(await this.#write('apply', object, options));
+    for (const [index, object] of objects.entries()) {
+      // Two documents can describe one object.
+      const requestId = options.requestId && index > 0 ? `${options.requestId}/${index}` : options.requestId;
+      applied.push(await this.#write('apply', object, { ...options, requestId }));
+    }
     return applied;
   }
 
@@ -115,28 +120,22 @@ export class Client implements AsyncDisposable {
     return (await this.#write('replace', object as KubeObject, options)).object;
   }
 
-  /** Applies a JSON merge patch (RFC 7386); null removes a field. */
+  /** Applies a patch atomically: a JSON merge patch (RFC 7386), unless `patchType` names another format. */
   async patch(kind: string, name: string, patch: object, options: PatchOptions = {}): Promise<KubeObject> {
     const id = targetOf(await this.kinds.named(kind), name);
     return (await ask(this.#requester, { verb: 'patch', id, body: patch, options })).value as KubeObject;
   }
 
   /**
-   * Deletes an object. A pod terminates gracefully and is returned with its deletionTimestamp. For an object
-   * that is removed immediately, the result is a Success `Status`. Errors: `NOT_FOUND`, `CONFLICT`.
+   * Deletes an object and returns it with its deletionTimestamp. If that reply is lost and the object is gone, the
+   * result is a Success `Status`. Errors: `NOT_FOUND`, `CONFLICT`.
    */
   async delete(kind: string, name: string, options: DeleteOptions = {}): Promise<KubeObject> {
     const id = targetOf(await this.kinds.named(kind), name);
-    const { dryRun, ...rest } = options;
+    const { dryRun, requestId, ...rest } = options;
     const body = { apiVersion: 'v1', kind: 'DeleteOptions', ...rest };
-    try {
-      return (await ask(this.#requester, { verb: 'delete', id, body, options: { dryRun } }))
-        .value as KubeObject;
-    } catch (error) {
-      // An earlier attempt whose answer was lost has done it.
-      if (!hasCode(error, 'NOT_FOUND') || error.details.repeated !== true || isDryRun(options)) throw error;
-      return { apiVersion: 'v1', kind: 'Status', metadata: { name: id.name }, status: { status: 'Success' } };
-    }
+    return (await ask(this.#requester, { verb: 'delete', id, body, options: { dryRun, requestId } }))
+      .value as KubeObject;
   }
 
   /**
@@ -145,19 +144,14 @@ export class Client implements AsyncDisposable {
    */
   async evict(name: string, options: EvictOptions = {}): Promise<void> {
     const id = targetOf(kindNamed('pods'), name);
-    const { dryRun, ...deleteOptions } = options;
+    const { dryRun, requestId, ...deleteOptions } = options;
     const body = {
       apiVersion: 'policy/v1',
       kind: 'Eviction',
       metadata: { name: id.name, namespace: id.namespace },
       deleteOptions: { ...deleteOptions, ...(isDryRun({ dryRun }) ? { dryRun: ['All'] } : {}) },
     };
-    try {
-      await ask(this.#requester, { verb: 'evict', id, body });
-    } catch (error) {
-      // An earlier attempt whose answer was lost has done it.
-      if (!hasCode(error, 'NOT_FOUND') || error.details.repeated !== true) throw error;
-    }
+    await ask(this.#requester, { verb: 'evict', id, body, options: { requestId } });
   }
 
   /** Returns the current and desired replicas of a workload. With `replicas`, scales it first. */

@@ -2,9 +2,7 @@
 // revision for as long as they are kept. A watch that lists again by itself is the Client's.
 
 import { hasCode } from '../../schemas/errors.ts';
-import type { KubeObject } from '../../schemas/object.ts';
-import { difference } from '../../schemas/patch/difference.ts';
-import { patched } from '../../schemas/patch/patched.ts';
+import { patchTypeOf } from '../../schemas/patch/patched.ts';
 import type { ActorId } from '../identity.ts';
 import type { Options } from '../verb-options.ts';
 import { type ListBatches, type Listed, readBatches, readList } from './listing.ts';
@@ -21,10 +19,9 @@ export interface TypedPatch {
   /** A media type, such as `application/json-patch+json`. */
   readonly type: string;
   readonly options?: object;
+  /** @deprecated A patch is applied in the actor's turn, so it needs only one attempt. */
   readonly attempts?: number;
 }
-
-const PATCH_ATTEMPTS = 20;
 
 export class Door {
   readonly #requester: Requester;
@@ -48,28 +45,11 @@ export class Door {
     return ask(this.#requester, { verb, id, body, options });
   }
 
-  /**
-   * Applies a patch of any media type to the current object, and sends the difference as a merge patch at that
-   * revision. It starts again when the object has changed meanwhile. Errors: `CONFLICT` after `attempts` tries.
-   */
-  async patch(
-    id: ActorId,
-    { patch, type, options, attempts = PATCH_ATTEMPTS }: TypedPatch,
-  ): Promise<ApiAnswer> {
-    for (let attempt = 1; ; attempt += 1) {
-      const current = (await this.ask('get', id)).value as KubeObject;
-      const wanted = patched(current, patch, type);
-      const { resourceVersion } = wanted.metadata;
-      try {
-        return await this.ask('patch', id, {
-          body: bodyOf(current, wanted),
-          options: { ...options, resourceVersion },
-        });
-      } catch (error) {
-        const isPinned = resourceVersion !== current.metadata.resourceVersion;
-        if (!hasCode(error, 'CONFLICT') || isPinned || attempt >= attempts) throw error;
-      }
-    }
+  /** Applies a patch of any media type to the current object, atomically. Errors: `UNSUPPORTED_MEDIA`. */
+  async patch(id: ActorId, { patch, type, options }: TypedPatch): Promise<ApiAnswer> {
+    const patchType = patchTypeOf(type);
+    const typed = patchType === 'merge' ? options : { ...options, patchType };
+    return this.ask('patch', id, { body: patch, options: typed });
   }
 
   /** All pages of one snapshot; with a `limit`, one page. */
@@ -129,10 +109,4 @@ export class Door {
 
 function versionOf(event: WatchEvent | WatchBatch): string | undefined {
   return event.type === 'BATCH' ? event.resourceVersion : event.object.metadata.resourceVersion;
-}
-
-function bodyOf(current: KubeObject, wanted: KubeObject): object {
-  const { resourceVersion: _own, ...metadata } = wanted.metadata;
-  const { resourceVersion: _former, ...before } = current.metadata;
-  return difference({ ...current, metadata: before }, { ...wanted, metadata });
 }

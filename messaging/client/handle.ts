@@ -1,10 +1,12 @@
 // A typed handle on one object of a kind from `defineKind`.
+
 import type { Kind } from '../../schemas/kind.ts';
 import type { KubeObject, ObjectMeta } from '../../schemas/object.ts';
 import { HEADER } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
 import type { Door } from './door.ts';
 import { ObjectRef, type ObjectSource } from './object-ref.ts';
+import type { RequestIdOption } from './types.ts';
 
 /** A kind with the types of its objects and of the events that it accepts. */
 export interface TypedKind<Own, Event> {
@@ -26,19 +28,27 @@ export class ActorRef<Own extends KubeObject<any, any>, Event> extends ObjectRef
   }
 
   /** Creates the object, or updates its spec. Errors: `INVALID`. */
-  async apply(spec: Own['spec'], metadata: Pick<ObjectMeta, 'labels' | 'annotations'> = {}): Promise<Own> {
+  async apply(
+    spec: Own['spec'],
+    metadata: Pick<ObjectMeta, 'labels' | 'annotations'> = {},
+    options: RequestIdOption = {},
+  ): Promise<Own> {
     const { apiVersion, kind } = this.#kind;
-    const request = { body: { apiVersion, kind, metadata, spec }, options: { fieldValidation: 'Strict' } };
+    const request = {
+      body: { apiVersion, kind, metadata, spec },
+      options: { fieldValidation: 'Strict', ...options },
+    };
     return (await this.#door.ask('apply', this.id, request)).value as Own;
   }
 
   /** Resolves after the commit, to whether the current state handled the event. Errors: `NOT_FOUND`. */
-  async send(event: Event): Promise<boolean> {
-    return (await this.#door.ask('send', this.id, { body: event })).headers[HEADER.result] !== 'unchanged';
+  async send(event: Event, options?: RequestIdOption): Promise<boolean> {
+    const { headers } = await this.#door.ask('send', this.id, { body: event, options });
+    return headers[HEADER.result] !== 'unchanged';
   }
 
   /** Resolves to the object after the event. Errors: `NOT_FOUND`; `CONFLICT` when the state does not handle it. */
-  async ask(event: Event): Promise<Own> {
-    return (await this.#door.ask('ask', this.id, { body: event })).value as Own;
+  async ask(event: Event, options?: RequestIdOption): Promise<Own> {
+    return (await this.#door.ask('ask', this.id, { body: event, options })).value as Own;
   }
 }

@@ -12,6 +12,8 @@ export const CLIENT_LIMITS = {
   readAgainMs: 500,
   /** The same of all else, which costs a busy cluster more. */
   writeAgainMs: 1_500,
+  /** A write that was not applied is sent again only if this much time is left for the reply. */
+  replyMs: 1_000,
   againGrowth: 1.5,
   /** Wait after the first failed attempt; doubles up to {@link CLIENT_LIMITS.longestPauseMs}. */
   firstPauseMs: 50,

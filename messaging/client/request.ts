@@ -1,23 +1,29 @@
-// One request to the public door, repeated while repeating can help: the same message with the same
-// Troupe-Id, so that the cluster does it once however often it arrives. It never repeats what was refused.
+// One request to the NATS API, sent again while that can help. A write is numbered (../session.ts) or has the caller's
+// own ID, so the cluster applies it once however often it arrives. A refused request is not sent again.
 
 import type { UserInfo } from '../../schemas/access/user.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import type { KubeObject } from '../../schemas/object.ts';
 import { ACCESS_VERB } from '../access.ts';
 import { answerOf, encode, HEADER } from '../envelope.ts';
 import { checkPoint } from '../history.ts';
 import type { ActorId } from '../identity.ts';
+import { staleStampRevision, wasApplied } from '../outcome.ts';
 import type { Bus, Clock, Headers, Message, Random } from '../ports.ts';
+import type { Session } from '../session.ts';
 import type { Subjects } from '../subjects.ts';
 import { userHeader } from '../user-header.ts';
+import { isMutation } from '../verb-options.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 import { question } from './question.ts';
+import { WriteCopies } from './write-copies.ts';
 
 export interface Requester {
   readonly bus: Bus;
   readonly clock: Clock;
   readonly random: Random;
   readonly subjects: Subjects;
+  readonly session: Session;
   readonly onBehalfOf?: UserInfo;
   readonly traceparent?: () => string | undefined;
   readonly requestTimeoutMs: number;
@@ -44,7 +50,7 @@ export interface ApiAnswer {
   readonly batch?: Uint8Array;
   readonly headers: Headers;
   readonly warnings: readonly string[];
-  /** True when an earlier attempt may already have been carried out. */
+  /** True if the request was sent more than once. */
   readonly repeated: boolean;
 }
 
@@ -68,48 +74,97 @@ export function requestHeaders(
   return headers;
 }
 
-/** Errors: what the cluster answers; `UNAVAILABLE` or `TIMEOUT` when it did not within the bound. */
+/** Errors: the cluster's refusal; `UNAVAILABLE` if it was not applied in time; `TIMEOUT` if the outcome is unknown. */
 export async function ask(requester: Requester, request: ApiRequest): Promise<ApiAnswer> {
-  const { bus, clock, random, subjects, requestTimeoutMs, signal } = requester;
-  const subject = subjects.api(request.verb, request.id);
-  const headers = requestHeaders(requester, request.options, request.acceptsBatch);
-  const data = request.body === undefined ? EMPTY : encode(request.body);
+  const { bus, subjects, session } = requester;
+  const { verb, id, body } = request;
+  const { requestId, ...options } = (request.options ?? {}) as { requestId?: unknown };
+  const subject = subjects.api(verb, id);
+  const given = requestHeaders(requester, options, request.acceptsBatch);
+  const headers = requestId === undefined ? given : { ...given, [HEADER.id]: checkedId(requestId) };
+  const data = body === undefined ? EMPTY : encode(body);
+  if (!isMutation(verb, body, options)) {
+    return repeat(requester, request, (timeoutMs) => {
+      const timed = isRead(verb) ? headers : patient(headers, timeoutMs);
+      return bus.request(subject, data, { timeoutMs, headers: timed });
+    });
+  }
+  const name = id.name || ((body as Partial<KubeObject> | undefined)?.metadata?.name ?? '');
+  const ticket = requestId === undefined ? session.begin(name, headers[HEADER.id]!) : undefined;
+  const copies = new WriteCopies(session, ticket);
+  const send: Send = (timeoutMs) => copies.send(bus, subject, data, patient(headers, timeoutMs), timeoutMs);
+  try {
+    return await repeat(requester, request, send, copies);
+  } catch (error) {
+    throw copies.conclude(error);
+  } finally {
+    copies.end();
+  }
+}
+
+/** Sends one copy, and waits `timeoutMs` for its reply. */
+type Send = (timeoutMs: number) => Promise<Message>;
+
+function isRead(verb: string): boolean {
+  return verb === 'get' || verb === 'list' || verb === ACCESS_VERB;
+}
+
+async function repeat(
+  requester: Requester,
+  { verb, id }: ApiRequest,
+  send: Send,
+  copies?: WriteCopies,
+): Promise<ApiAnswer> {
+  const { clock, random, session, requestTimeoutMs, signal } = requester;
+  // Events have no actor that could recognise a second copy, and their own revisions.
+  const isEvent = id.plural === 'events';
+  const isSentOnce = isEvent && copies !== undefined;
+  const againMs = isRead(verb) ? CLIENT_LIMITS.readAgainMs : CLIENT_LIMITS.writeAgainMs;
   const startedAt = clock.monotonic();
   let endsAt = startedAt + requestTimeoutMs;
-  const isRead = request.verb === 'get' || request.verb === 'list' || request.verb === ACCESS_VERB;
-  let unsure = false;
-  /** What the last attempt that was answered was told. */
+  let sent = 0;
+  /** The last error that was not a timeout. */
   let told: TroupeError | undefined;
   for (let attempt = 0; ; attempt += 1) {
     if (signal.aborted) throw new TroupeError('UNAVAILABLE', 'the client is closed');
     const leftMs = endsAt - clock.monotonic();
+    const attemptMs = Math.max(1, isSentOnce ? leftMs : Math.min(leftMs, CLIENT_LIMITS.attemptMs));
+    const sendCopy = (timeoutMs: number) => {
+      sent += 1;
+      return send(timeoutMs);
+    };
     try {
-      const timeoutMs = Math.max(1, Math.min(leftMs, CLIENT_LIMITS.attemptMs));
-      const message = await question(subject, data, {
-        bus,
-        clock,
-        timeoutMs,
-        headers: isRead ? headers : patient(headers, timeoutMs),
-        againMs: isRead ? CLIENT_LIMITS.readAgainMs : CLIENT_LIMITS.writeAgainMs,
-        onAgain: () => {
-          unsure = true;
-        },
-      });
-      return answerIn(requester, message, unsure);
+      const timing = { clock, timeoutMs: attemptMs, againMs: isSentOnce ? attemptMs + 1 : againMs };
+      const answer = answerIn(requester, await question(sendCopy, timing), sent > 1);
+      const revision = Number((answer.value as Partial<KubeObject> | undefined)?.metadata?.resourceVersion);
+      if (!isEvent && revision > session.revision) session.revision = revision;
+      return answer;
     } catch (error) {
+      if (copies?.isUnresolvable || wasApplied(error)) throw error;
+      if (copies && staleStampRevision(error) !== undefined && clock.monotonic() < endsAt) continue;
       const mayPass = hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS');
       // One with causes is no full queue but a refusal, such as a disruption budget's.
-      if (!mayPass || error.details.causes !== undefined) throw noteRepeated(error, unsure);
-      unsure ||= error.code === 'TIMEOUT';
+      if (!mayPass || error.details.causes !== undefined || (isSentOnce && error.code === 'TIMEOUT'))
+        throw error;
       if (error.code !== 'TIMEOUT') told = error;
-      const isPending = !isRead && error.code === 'TIMEOUT';
+      const isPending = !isRead(verb) && error.code === 'TIMEOUT';
       endsAt = startedAt + ((isPending && requester.pendingWriteMs) || requestTimeoutMs);
       const pauseMs = pauseAfter(attempt, random);
-      if (clock.monotonic() + pauseMs >= endsAt) throw givenUp(error, told);
+      // A last copy that has no time for a reply would turn "not applied" into "unknown".
+      const replyMs = copies && !isPending ? Math.min(CLIENT_LIMITS.replyMs, requestTimeoutMs / 4) : 0;
+      if (clock.monotonic() + pauseMs + replyMs >= endsAt) throw givenUp(error, told);
       requester.onRepeat(error);
       await clock.sleep(pauseMs, signal);
     }
   }
+}
+
+function checkedId(id: unknown): string {
+  if (typeof id === 'string' && /^[!-~]{1,200}$/.test(id)) return id;
+  throw new TroupeError(
+    'BAD_REQUEST',
+    'requestId: must be 1 to 200 printable ASCII characters without spaces',
+  );
 }
 
 function answerIn(requester: Requester, message: Message, repeated: boolean): ApiAnswer {
@@ -143,13 +198,4 @@ export function pauseAfter(attempt: number, random: Random): number {
   const { firstPauseMs, longestPauseMs } = CLIENT_LIMITS;
   const fullMs = Math.min(firstPauseMs * 2 ** attempt, longestPauseMs);
   return fullMs / 2 + random.next() * (fullMs / 2);
-}
-
-/** Marks a refusal that may be the echo of an earlier attempt that was carried out. */
-function noteRepeated(error: unknown, unsure: boolean): unknown {
-  if (!unsure || !(error instanceof TroupeError)) return error;
-  return new TroupeError(error.code, error.message, {
-    details: { ...error.details, repeated: true },
-    cause: error,
-  });
 }

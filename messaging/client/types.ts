@@ -5,8 +5,10 @@ export type { ChangeCause, FieldChange, ObjectChange, ObjectHistory, PointInTime
 import type { UserInfo } from '../../schemas/access/user.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import type { PatchType } from '../../schemas/patch/patched.ts';
 import type { PointInTime } from '../history.ts';
 import type { Bus, Clock, Random } from '../ports.ts';
+import type { Session } from '../session.ts';
 
 /** Options of a {@link Client}. */
 export interface ClientOptions {
@@ -17,6 +19,8 @@ export interface ClientOptions {
   readonly cluster: string;
   /** @internal For the gateway: the authorized user that writes are attributed to. */
   readonly onBehalfOf?: UserInfo;
+  /** @internal For the gateway: the clients of all users number their writes together. */
+  readonly session?: Session;
   /** Returns the W3C `traceparent` to send with a request. */
   readonly traceparent?: () => string | undefined;
   /** Timeout of one request, including retries. Default 30,000. */
@@ -32,7 +36,15 @@ export interface ClientOptions {
 /** How unknown fields are handled: rejected, accepted with a warning or accepted silently. */
 export type FieldValidation = 'Strict' | 'Warn' | 'Ignore';
 
-export interface WriteOptions {
+export interface RequestIdOption {
+  /**
+   * An idempotency key. The object remembers it for two minutes, and answers a request with the same key with the
+   * first outcome. It is only needed to repeat a call yourself, after a `TIMEOUT` or from another process.
+   */
+  readonly requestId?: string;
+}
+
+export interface WriteOptions extends RequestIdOption {
   /** The name under which `managedFields` records the write. Default `troupe`. */
   readonly fieldManager?: string;
   /** Namespace for objects that specify none. Default `default`. */
@@ -43,7 +55,7 @@ export interface WriteOptions {
   readonly dryRun?: boolean;
 }
 
-export interface PatchOptions {
+export interface PatchOptions extends RequestIdOption {
   /** The name under which `managedFields` records the write. Default `troupe`. */
   readonly fieldManager?: string;
   /** Default `Warn`; `Strict` on a handle. */
@@ -51,11 +63,13 @@ export interface PatchOptions {
   readonly dryRun?: boolean;
   /** Fail with CONFLICT if the object has changed since this revision. */
   readonly resourceVersion?: string;
+  /** `json` is RFC 6902, and `strategic` is for built-in kinds. Default `merge`. */
+  readonly patchType?: PatchType;
   /** Patch only the status. For a Pod, only conditions that its node does not set. */
   readonly subresource?: 'status' | 'binding' | 'ephemeralcontainers' | 'resize';
 }
 
-export interface DeleteOptions {
+export interface DeleteOptions extends RequestIdOption {
   /** If true, validates the request without deleting anything. */
   readonly dryRun?: boolean;
   /** Seconds allowed for graceful termination; 0 deletes immediately. */
@@ -65,7 +79,8 @@ export interface DeleteOptions {
   readonly preconditions?: { readonly uid?: string; readonly resourceVersion?: string };
 }
 
-export interface EvictOptions extends Pick<DeleteOptions, 'gracePeriodSeconds' | 'preconditions'> {
+export interface EvictOptions
+  extends Pick<DeleteOptions, 'gracePeriodSeconds' | 'preconditions' | 'requestId'> {
   /** Only checks whether the eviction would be allowed. */
   readonly dryRun?: boolean;
 }
@@ -73,7 +88,7 @@ export interface EvictOptions extends Pick<DeleteOptions, 'gracePeriodSeconds' |
 /** The current and desired replicas of a workload. */
 export type Scale = KubeObject<{ replicas: number }, { replicas: number; selector: string }>;
 
-export interface ScaleOptions {
+export interface ScaleOptions extends RequestIdOption {
   /** If true, validates the request without changing anything. */
   readonly dryRun?: boolean;
   /** Fail with CONFLICT if the object has changed since this revision. */

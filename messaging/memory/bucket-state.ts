@@ -10,8 +10,6 @@ export interface Observer {
   onGone(): void;
 }
 
-const EMPTY = new Uint8Array(0);
-
 export class BucketState {
   readonly name: string;
   readonly settings: BucketSettings;
@@ -72,10 +70,9 @@ export class BucketState {
   ): number {
     this.lastRevision += 1;
     const revision = this.lastRevision;
-    const stored = operation === 'put' ? value.slice() : EMPTY;
     const entry: Entry = {
       key,
-      value: stored,
+      value: value.slice(),
       revision,
       operation,
       createdAt: nowMs,

@@ -1,7 +1,7 @@
 // The Bucket port over a memory network, as one client has it: what may go wrong on the way to the state goes wrong
 // here, as the faults of the network say.
 import { TroupeError } from '../../schemas/errors.ts';
-import type { BucketSettings } from '../buckets.ts';
+import { type BucketSettings, checkMarker } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import type { Bucket, BucketUsage, Entry, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
 import type { BucketState } from './bucket-state.ts';
@@ -80,9 +80,15 @@ export class MemoryBucket implements Bucket {
     return this.#write(key, value, 'put', undefined);
   }
 
-  async delete(key: string, expected: number, user?: string): Promise<number> {
+  async delete(
+    key: string,
+    expected: number,
+    user?: string,
+    value: Uint8Array = new Uint8Array(0),
+  ): Promise<number> {
     checkKey(key);
-    return this.#write(key, new Uint8Array(0), 'delete', expected, user);
+    checkMarker(key, value);
+    return this.#write(key, value, 'delete', expected, user);
   }
 
   watch(options: WatchOptions = {}): AsyncIterable<WatchEvent> {

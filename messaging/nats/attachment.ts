@@ -4,10 +4,12 @@
 // The server of the consumer may be behind the one that leads the stream, and 2.9 is known to stay so for ever. That it
 // has nothing more to send says nothing then, so the leader is asked for the newest entry before the watch is called
 // current, and now and then later on; a consumer whose server does not catch up is left for another one.
+
 import type { Msg, Subscription } from '@nats-io/transport-node';
 import { encode } from '../envelope.ts';
 import type { Entry, Timer, WatchEvent } from '../ports.ts';
 import { Refused, refusalToError } from './refusals.ts';
+import { MARKER_HEADER } from './stream-api.ts';
 import type { StreamWatchInput } from './watch.ts';
 import { statusOf } from './wire.ts';
 
@@ -223,7 +225,7 @@ export class Attachment {
     return {
       key: message.subject.slice(this.#input.prefix.length),
       // A copy: what arrived is a window into a larger buffer that would stay alive with it.
-      value: deleted ? EMPTY : new Uint8Array(message.data),
+      value: new Uint8Array(deleted ? Buffer.from(headers!.get(MARKER_HEADER)) : message.data),
       revision,
       operation: deleted ? 'delete' : 'put',
       createdAt,

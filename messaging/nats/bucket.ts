@@ -1,7 +1,7 @@
 // The Bucket port over a JetStream stream. Writes are plain publishes to the key's subject with the expected
 // revision in a header; reads go to the stream's leader, never to a follower. quorum.ts confirms that leader.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { canTrim, isStoreFull, NEVER, staleRevision } from '../buckets.ts';
+import { canTrim, checkMarker, isStoreFull, NEVER, staleRevision } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
 import { toToken } from '../identity.ts';
 import type { Bucket, BucketUsage, Entry, Headers, ReadOptions, WatchEvent, WatchOptions } from '../ports.ts';
@@ -10,7 +10,7 @@ import type { Link } from './link.ts';
 import { isLeaderless, patiently, READ_MS } from './patience.ts';
 import { Quorum } from './quorum.ts';
 import { isRefused, REFUSAL, type Refused, refusalToError } from './refusals.ts';
-import { entryOf, type StreamApi, type StreamInfo } from './stream-api.ts';
+import { entryOf, MARKER_HEADER, type StreamApi, type StreamInfo } from './stream-api.ts';
 import { usageOf } from './usage.ts';
 import { watchStream } from './watch.ts';
 import { revisionIn, unacknowledged } from './write-outcome.ts';
@@ -119,17 +119,19 @@ export class NatsBucket implements Bucket {
     }
   }
 
-  async delete(key: string, expected: number, user?: string): Promise<number> {
+  async delete(key: string, expected: number, user?: string, value: Uint8Array = EMPTY): Promise<number> {
     checkKey(key);
+    checkMarker(key, value);
     if (expected === 0) {
       const newest = await this.get(key).catch(notSent);
       if (newest?.operation === 'put') throw staleRevision(this.name, key, 0, newest.revision);
-      return this.delete(key, newest?.revision ?? NEVER, user);
+      return this.delete(key, newest?.revision ?? NEVER, user, value);
     }
     const headers = {
       ...DELETION,
       ...expecting(expected),
       ...(user && { 'Troupe-Deleted-By': toToken(user) }),
+      ...(value.length > 0 && { [MARKER_HEADER]: Buffer.from(value).toString('latin1') }),
     };
     try {
       return await this.#write(key, EMPTY, headers);

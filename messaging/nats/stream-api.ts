@@ -180,15 +180,21 @@ export class StreamApi {
   }
 }
 
-const EMPTY = new Uint8Array(0);
+/** Carries the value of a delete marker. */
+export const MARKER_HEADER = 'Troupe-Marker';
+const MARKER = new RegExp(`^${MARKER_HEADER}: *(.*)`, 'm');
 
 export function entryOf(prefix: string, stored: StoredMessage): Entry {
   const headers = stored.hdrs ? Buffer.from(stored.hdrs, 'base64').toString('latin1') : '';
   const operation = isDeletion(headers) ? 'delete' : 'put';
   const user = operation === 'delete' && /^Troupe-Deleted-By: *(\S+)/m.exec(headers)?.[1];
+  const value =
+    operation === 'put'
+      ? Buffer.from(stored.data ?? '', 'base64')
+      : Buffer.from(MARKER.exec(headers)?.[1] ?? '');
   return {
     key: stored.subject.slice(prefix.length),
-    value: operation === 'put' && stored.data ? new Uint8Array(Buffer.from(stored.data, 'base64')) : EMPTY,
+    value: new Uint8Array(value),
     revision: stored.seq,
     operation,
     createdAt: Date.parse(stored.time),

@@ -7,12 +7,32 @@ import { jsonPatch } from './json-patch.ts';
 import { mergePatch } from './merge-patch.ts';
 import { strategicPatch } from './strategic.ts';
 
-/** The types of patches that are taken, and how each is done. */
-const PATCHES: Readonly<Record<string, (current: KubeObject, patch: unknown) => unknown>> = {
-  'application/merge-patch+json': (current, patch) => mergePatch(current, asObject(patch)),
-  'application/json-patch+json': jsonPatch,
-  'application/strategic-merge-patch+json': (current, patch) => strategicPatch(current, asObject(patch)),
+/** The types of patches, by kubectl's names for them. */
+export const PATCH_MEDIA_TYPES = {
+  merge: 'application/merge-patch+json',
+  json: 'application/json-patch+json',
+  strategic: 'application/strategic-merge-patch+json',
+} as const;
+
+export type PatchType = keyof typeof PATCH_MEDIA_TYPES;
+
+const PATCHES: Readonly<Record<PatchType, (current: KubeObject, patch: unknown) => unknown>> = {
+  merge: (current, patch) => mergePatch(current, asObject(patch)),
+  json: jsonPatch,
+  strategic: (current, patch) => strategicPatch(current, asObject(patch)),
 };
+
+/** Errors: `UNSUPPORTED_MEDIA`. */
+export function patchTypeOf(contentType: string): PatchType {
+  const mediaType = contentType.split(';')[0]!.trim().toLowerCase();
+  const [type] = Object.entries(PATCH_MEDIA_TYPES).find(([, known]) => known === mediaType) ?? [];
+  if (type) return type as PatchType;
+  const accepted = Object.values(PATCH_MEDIA_TYPES).join(', ');
+  throw new TroupeError(
+    'UNSUPPORTED_MEDIA',
+    `the body of the request was in an unknown format - accepted media types include: ${accepted}`,
+  );
+}
 
 /**
  * The object after a patch that {@link decodeBody} has read; neither of the two given is changed.
@@ -24,15 +44,7 @@ const PATCHES: Readonly<Record<string, (current: KubeObject, patch: unknown) => 
  * patched(node, { spec: { unschedulable: true } }, 'application/strategic-merge-patch+json');
  */
 export function patched(current: KubeObject, patch: unknown, contentType: string): KubeObject {
-  const type = contentType.split(';')[0]!.trim().toLowerCase();
-  if (!Object.hasOwn(PATCHES, type)) {
-    const accepted = Object.keys(PATCHES).join(', ');
-    throw new TroupeError(
-      'UNSUPPORTED_MEDIA',
-      `the body of the request was in an unknown format - accepted media types include: ${accepted}`,
-    );
-  }
-  const result = PATCHES[type]!(current, patch);
+  const result = PATCHES[patchTypeOf(contentType)](current, patch);
   if (isPlainObject(result) && isPlainObject(result.metadata)) return result as unknown as KubeObject;
   throw new TroupeError('INVALID', 'the result of the patch is not an object with metadata');
 }

@@ -1,5 +1,5 @@
 // What the Store port promises, in both worlds.
-import { NEVER } from '../../messaging/buckets.ts';
+import { MAX_MARKER_BYTES, NEVER } from '../../messaging/buckets.ts';
 import type { Bucket, Store } from '../../messaging/ports.ts';
 import { clock, codeOf, read, type TwinWorld, text, WORLDS } from './worlds.ts';
 
@@ -37,6 +37,19 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect([await revisions('a'), await revisions('b')]).toEqual([[5], [2, 4, 6]]);
       expect(await bucket.usage()).toMatchObject({ entries: 4, keys: 2, firstRevision: 2, canErase: true });
       expect(await bucket.update('a', text('next'), 5)).toBe(7);
+    });
+
+    test('a tombstone carries a value of up to 60 KiB, also for a key that never existed', async () => {
+      const value = text(`{"a": "${'x'.repeat(MAX_MARKER_BYTES - 9)}"}`);
+      const revision = await bucket.delete('a', NEVER, undefined, value);
+      const marker = { operation: 'delete', revision, value: new Uint8Array(value) };
+      expect(await other.get('a')).toMatchObject(marker);
+      for await (const event of other.watch({ fromRevision: revision })) {
+        expect(event).toMatchObject({ entry: marker });
+        break;
+      }
+      const larger = text('x'.repeat(MAX_MARKER_BYTES + 1));
+      expect(await codeOf(bucket.delete('a', revision, undefined, larger))).toBe('TOO_LARGE');
     });
 
     test('a tombstone keeps the user who deleted the key', async () => {

@@ -11,8 +11,11 @@
 // hosts may both hold an activation. Only one of them can win the compare-and-set. The loser learns it as
 // STALE_REVISION, forgets what it believed and loads again. So there is one writer, whoever believes to be
 // the owner, and since effects follow the commit, nobody ever hears of a decision that lost. A write whose
-// reply was lost is neither done nor undone to us: we forget too, load, and see in the record's `applied`
-// whether it was ours.
+// reply was lost is settled by commit.ts before anything else is decided.
+//
+// A request can arrive more than once. Its commit records it in the table of outcomes (store/outcomes.ts), and a later
+// copy gets the first reply again. Once a request has a second copy, even a refusal is committed, so that the other
+// copy cannot be applied afterwards.
 //
 // Effects have no outbox. What a state wants from the world is asked for on entry and asked again by the state's
 // own named delay; and it is asked again here when an unsettled record is loaded, because the host that
@@ -23,6 +26,7 @@
 
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import { isRefusal } from '../../../messaging/outcome.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { admitOnce } from '../admission/slow-results.ts';
@@ -35,13 +39,13 @@ import { type ActorDefinition, tellable } from '../registry/definition.ts';
 import { type ActorRecord, present, stateOf } from '../store/record.ts';
 import { commitAttributes, messageSpan, withTrace } from '../telemetry/actor-spans.ts';
 import type { ActivationHost, ActorKind } from './activation-host.ts';
-import { checkFormer, isPartOf, storedAnswer } from './carried-out.ts';
 import { announcement, DEADLINE, type Decision, decide, decideVerb, isVerb, type Loaded } from './decide.ts';
 import { Fences } from './fences.ts';
 import { HeldRecord } from './held-record.ts';
 import { type Mail, Mailbox } from './mailbox.ts';
 import { quarantined } from './quarantine.ts';
-import { moved, unstored } from './retry-errors.ts';
+import { Requests } from './requests.ts';
+import { LostCommit, moved, unstored } from './retry-errors.ts';
 import { Supervision } from './supervision.ts';
 
 export class Activation {
@@ -59,6 +63,7 @@ export class Activation {
   private readonly supervision: Supervision;
   private readonly fences = new Fences();
   private readonly held: HeldRecord;
+  private readonly requests: Requests;
   private reconciler: Reconciler | undefined;
   private working = false;
   private wasLoaded = false;
@@ -71,6 +76,7 @@ export class Activation {
     this.kind = kind;
     this.host = host;
     this.held = new HeldRecord(id, this.key, kind.definition, host);
+    this.requests = new Requests(this, this.held, host);
     this.mailbox = new Mailbox(kind.limits.mailbox);
     this.supervision = new Supervision(kind.limits);
     this.usedAt = host.world.clock.monotonic();
@@ -146,74 +152,53 @@ export class Activation {
     if (this.idle) this.host.rested(this);
   }
 
-  private async process(received: Mail): Promise<void> {
-    let removing: Decision | undefined;
-    const { held } = this;
-    let presumed = false;
-    /** The last decision whose write was not acknowledged. */
-    let unsure: Decision | undefined;
+  /** Decides on the message again for as long as its commit loses the compare-and-set. */
+  private async process(mail: Mail): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
-      let mail = received;
       this.checkWanted(mail);
-      if (!held.isKnown) {
-        presumed = attempt === 1 && this.isSurelyNew(mail);
-        if (!presumed) await this.load(attempt === 1);
-      }
-      if (unsure && held.isLastWrite) return this.follow(mail, unsure, held.now!.revision);
-      if (held.now && isPartOf(held.now.record, mail)) return this.answerCommitted(mail, attempt > 1);
-      if (removing && !held.now) return this.answer(mail, removing);
-      if (held.isDeleted) await checkFormer(this.host.bucket, this.key, mail);
-      if (mail.uid !== undefined && mail.uid !== held.now?.record.object.metadata.uid) {
-        return mail.answer({ ok: true, value: { accepted: false } });
-      }
-      this.fences.check(mail, held.now?.record);
-      let decision: Decision;
+      const isPresumed = !this.held.isKnown && attempt === 1 && this.held.presumeAbsent(mail);
+      if (!this.held.isKnown) await this.load(attempt === 1);
       try {
-        if (mail.event.type === RECONCILE) {
-          this.reconciler ??= new Reconciler(this, this.host);
-          mail = this.reconciler.observe(mail, held.now, this.host.world.clock.now());
-        }
-        decision = isVerb(mail.event)
-          ? await admitOnce(this, mail, held.now, this.host, (outcome) => this.decide(mail, outcome))
-          : this.decide(mail);
+        if (await this.attempt(mail)) return;
       } catch (error) {
-        if (presumed) held.forget();
-        if (error instanceof TroupeError) throw error;
-        if (await this.judge(mail, tellable(this.definition, error))) continue;
-        return;
-      }
-      if (!decision.record) {
-        // What was presumed and not put to the test of the compare-and-set is nothing to go on from.
-        if (presumed) held.forget();
-        return this.answerUnchanged(mail, decision);
-      }
-      removing = decision.remove ? decision : undefined;
-      try {
-        return this.follow(mail, decision, await this.commit(decision));
-      } catch (error) {
-        held.forget();
-        for (const listener of decision.afterCommit ?? [])
-          listener(hasCode(error, 'UNSURE') ? 'unsure' : undefined);
-        // One that is gone when it is read again was deleted by this request, or by another at that moment.
-        if (mail.event.type === 'object.delete' && hasCode(error, 'UNSURE')) removing = decision;
-        if (hasCode(error, 'UNSURE')) unsure = { ...decision, afterCommit: undefined };
-        if (hasCode(error, 'STALE_REVISION')) this.kind.counts.conflicts += 1;
-        const again = hasCode(error, 'STALE_REVISION', 'UNSURE');
-        if (!again) throw error;
-        if (attempt >= this.host.limits.commitAttempts) throw unstored(this.key, error, unsure !== undefined);
+        if (!(error instanceof LostCommit)) throw error;
+        this.kind.counts.conflicts += 1;
+        if (attempt >= this.host.limits.commitAttempts) throw unstored(this.key, error.cause);
+      } finally {
+        // Only a commit confirms that the key was absent.
+        if (isPresumed && !this.held.now) this.held.forget();
       }
     }
   }
 
-  /**
-   * A creation of what nobody has seen needs no reading first: the compare-and-set tells if that was wrong. One that
-   * claims something does, since what it claimed for nothing would have to be swept up.
-   */
-  private isSurelyNew({ event, options }: Mail): boolean {
-    if (options?.dryRun) return false;
-    const { definition, host } = this;
-    if (event.type !== 'object.create' || definition.claim || host.hasSeen(this.key)) return false;
-    this.held.presumeAbsent();
+  /** Answers the message from the loaded record. Returns false if its step failed and is to be retried. */
+  private async attempt(received: Mail): Promise<boolean> {
+    const { held, requests } = this;
+    const earlier = requests.earlierReply(received);
+    if (earlier) {
+      received.answer(await earlier);
+      return true;
+    }
+    let mail = received;
+    let decision: Decision;
+    try {
+      this.fences.check(mail, held.now?.record);
+      if (mail.event.type === RECONCILE) {
+        this.reconciler ??= new Reconciler(this, this.host);
+        mail = this.reconciler.observe(mail, held.now, this.host.world.clock.now());
+      }
+      decision = isVerb(mail.event)
+        ? await admitOnce(this, mail, held.now, this.host, (outcome) => this.decide(mail, outcome))
+        : this.decide(mail);
+    } catch (error) {
+      if (!(error instanceof TroupeError)) return !(await this.judge(mail, tellable(this.definition, error)));
+      throw isRefusal(error) && mail.identity ? await this.write(() => requests.refused(mail, error)) : error;
+    }
+    if (decision.record) this.follow(mail, decision, await this.commit(mail, decision));
+    else {
+      if (mail.identity) await this.write(() => requests.unchanged(mail, decision));
+      this.answerUnchanged(mail, decision);
+    }
     return true;
   }
 
@@ -249,12 +234,32 @@ export class Activation {
     if (resume && !isAsked) this.resumeEffects(record, revision);
   }
 
-  private async commit(decision: Decision): Promise<number> {
-    // Reading takes its time: this host may have been paused meanwhile.
-    if (this.closed || !this.host.owns(this.id)) throw moved(this.key);
-    return decision.remove
-      ? this.held.remove(decision.record?.actor.user)
-      : this.held.store(withTrace(withFacts(decision.record!, decision, this.host.view), this.span));
+  private async commit(mail: Mail, decision: Decision): Promise<number> {
+    const record = decision.record!;
+    const request = this.requests.entryFor(mail, decision);
+    try {
+      return await this.write(() =>
+        decision.remove
+          ? this.held.remove(mail.id, record.actor.user, request)
+          : this.held.store(withTrace(withFacts(record, decision, this.host.view), this.span), request),
+      );
+    } catch (error) {
+      for (const listener of decision.afterCommit ?? [])
+        listener(hasCode(error, 'TIMEOUT') ? 'unsure' : undefined);
+      throw error;
+    }
+  }
+
+  /** After a failed write, the record in memory may be out of date. */
+  private async write<T>(send: () => Promise<T>): Promise<T> {
+    try {
+      // Loading and admission take time: this host may have been paused meanwhile.
+      if (this.closed || !this.host.owns(this.id)) throw moved(this.key);
+      return await send();
+    } catch (error) {
+      this.held.forget();
+      throw hasCode(error, 'STALE_REVISION') ? new LostCommit(error.message, { cause: error }) : error;
+    }
   }
 
   private follow(mail: Mail, decision: Decision, revision: number): void {
@@ -295,13 +300,6 @@ export class Activation {
     this.answer(mail, decision);
   }
 
-  /** The message is stored already: it came twice, or the reply to our write was lost. */
-  private answerCommitted(mail: Mail, replyWasLost: boolean): void {
-    const { record, revision } = this.held.now!;
-    if (replyWasLost) this.resumeEffects(record, revision);
-    mail.answer(storedAnswer(this.definition, mail, record, revision));
-  }
-
   private resumeEffects(record: ActorRecord, revision: number): void {
     if (record.actor.settled || record.actor.quarantine) return;
     this.perform(this.kind.stepper.resume(stateOf(record)).effects, { record, revision }, true);
@@ -331,7 +329,7 @@ export class Activation {
   private async quarantine(mail: Mail, error: Error): Promise<void> {
     const nowMs = this.host.world.clock.now();
     const record = this.held.versioned(quarantined(this.held.now!.record, mail, error.message, nowMs));
-    const written = await this.held.store(record);
+    const written = await this.write(() => this.held.store(record));
     this.held.follow(record, written);
     this.host.committed(this, record, written);
     this.kind.counts.quarantines += 1;

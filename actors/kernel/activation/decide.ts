@@ -6,7 +6,7 @@ import type { AnyEventObject } from 'xstate';
 import { HEADER } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Headers } from '../../../messaging/ports.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { fromStatus, TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { CommitListener } from '../admission/plugin.ts';
@@ -14,7 +14,7 @@ import { VERBS, type Verb } from '../api/verb-request.ts';
 import { notFound, type VerbOutcome } from '../api/verbs.ts';
 import { RECONCILE } from '../dispatch/observation.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
-import { type ActorRecord, type ActorState, fencesAfter, requestsAfter, stateOf } from '../store/record.ts';
+import { type ActorRecord, type ActorState, fencesAfter, stateOf } from '../store/record.ts';
 import { deadlinesHere, isAhead } from '../timers/set-clocks.ts';
 import { type Mail, usernameOf } from './mailbox.ts';
 import type { Effect, State, Step, Stepper } from './step.ts';
@@ -57,6 +57,9 @@ export const EFFECT_FAILED = 'effect.failed';
 /** The kernel's own event: an actor owned by this one is held. Machines hear it as it is. */
 export const CHILD_QUARANTINED = 'child.quarantined';
 
+/** The kernel's own event: the API refused a request before it reached the actor, which makes that refusal final. */
+export const REFUSED = 'kernel.refused';
+
 const KERNEL_EVENTS: ReadonlySet<string> = new Set([EFFECT_FAILED, CHILD_QUARANTINED]);
 
 /** Characters of warnings that an answer carries, as in Kubernetes. */
@@ -80,6 +83,14 @@ export function isVerb(event: AnyEventObject): boolean {
   return VERB_EVENTS.has(event.type);
 }
 
+/** True for a write verb, or an event that a client or another actor sent to a user's actor. */
+export function isRequest(
+  { event, from, identity, isObserved }: Mail,
+  { isHosted }: ActorDefinition,
+): boolean {
+  return identity !== undefined || isVerb(event) || (isHosted === true && from !== undefined && !isObserved);
+}
+
 export function verbOf(event: AnyEventObject): Verb | undefined {
   return VERB_EVENTS.get(event.type);
 }
@@ -87,6 +98,10 @@ export function verbOf(event: AnyEventObject): Verb | undefined {
 /** Decides on any message but a write verb. */
 export function decide(mail: Mail, loaded: Loaded | undefined, context: DecideContext): Decision {
   if (mail.event.type === RECONCILE) return nothing(undefined);
+  // The result of an effect of an earlier object with this name.
+  if (mail.uid !== undefined && mail.uid !== loaded?.record.object.metadata.uid)
+    return nothing({ accepted: false });
+  if (mail.event.type === REFUSED) throw fromStatus(mail.event.status ?? {});
   if (!loaded) {
     const { absent } = context.definition;
     if (!absent) throw notFound(context.id);
@@ -170,7 +185,7 @@ function end(object: KubeObject, before: ActorRecord, mail: Mail): Decision {
     ...before.actor,
     applied: mail.id,
     user: usernameOf(mail),
-    ...remembered(before.actor, mail),
+    ...fencesOf(before.actor, mail),
   };
   const fact = remove ? 'deleted' : 'deleting';
   return { ...nothing(undefined), record: { object, actor }, remove, object, fact };
@@ -270,7 +285,7 @@ function settle(before: ActorRecord | undefined, step: Step, mail: Mail, context
       createdBy: before?.actor.createdBy ?? mail.id,
       applied: mail.id,
       user: usernameOf(mail),
-      ...remembered(before?.actor, mail, isHosted && mail.from !== undefined && !mail.isObserved),
+      ...fencesOf(before?.actor, mail),
     },
   };
   // A user's object outlives a final state, and needs none to be deleted.
@@ -294,15 +309,9 @@ function userState(
   };
 }
 
-/** What a record keeps of the messages it came from, so that late and repeated ones are known. */
-function remembered(
-  before: ActorState | undefined,
-  mail: Mail,
-  isRequest = false,
-): Pick<ActorState, 'requests' | 'fences'> {
-  const { from, fence } = mail;
-  const requests = isVerb(mail.event) || isRequest ? requestsAfter(before, mail.id) : before?.requests;
+/** The senders' fences after this message, by which late messages are recognised. */
+function fencesOf(before: ActorState | undefined, { from, fence }: Mail): Pick<ActorState, 'fences'> {
   const isFenced = from !== undefined && fence !== undefined;
   const fences = isFenced ? fencesAfter(before, from, fence) : before?.fences;
-  return { ...(requests && { requests }), ...(fences && { fences }) };
+  return fences ? { fences } : {};
 }

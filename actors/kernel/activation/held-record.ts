@@ -1,20 +1,34 @@
 // What one activation holds of its record: nothing yet, that there is none, or the record at a revision. It reads,
 // writes by compare-and-set and forgets; what is to be written it is told. Nothing here is true because it is held: the
 // next compare-and-set tells.
-import { NEVER } from '../../../messaging/buckets.ts';
+
+import { MAX_MARKER_BYTES } from '../../../messaging/buckets.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
-import { hasCode } from '../../../schemas/errors.ts';
+import type { Entry } from '../../../messaging/ports.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { downgraded, newestVersion, upgraded, versionOf } from '../registry/versions.ts';
-import { type ActorRecord, decodeRecord, encodeRecord, objectRevisionOf } from '../store/record.ts';
+import { MARK_KEY, markIn } from '../store/compaction-mark.ts';
+import { type CurrentRequest, committed, fromRequestIds, type Outcomes, pruned } from '../store/outcomes.ts';
+import {
+  type ActorRecord,
+  decodeRecord,
+  decodeTombstone,
+  encodeRecord,
+  encodeTombstone,
+  objectRevisionOf,
+} from '../store/record.ts';
 import type { ActivationHost } from './activation-host.ts';
+import { commit } from './commit.ts';
 import type { Loaded } from './decide.ts';
+import type { Mail } from './mailbox.ts';
 
 /** The pause before a stale read is repeated. It doubles each time. */
 const STALE_READ_MS = 25;
 /** After a pause of this length, a stale read is accepted: the compare-and-set still protects the record. */
 const MAX_STALE_READ_MS = 1_000;
+/** Room in a NATS message for headers and for encryption. */
+const HEADER_BYTES = 2_048;
 
 export class HeldRecord {
   private readonly id: ActorId;
@@ -31,10 +45,8 @@ export class HeldRecord {
   private newest = 0;
   /** In which version it is stored; no older one is written over it. */
   private storedVersion = 1;
-  /** The value of the last write that got no reply. */
-  private unacknowledged: Uint8Array | undefined;
-  /** True if the last load found that value: the write was stored, and only its reply was lost. */
-  isLastWrite = false;
+  /** What became of recent requests to this key, also while it has no object. */
+  outcomes: Outcomes | undefined;
 
   constructor(id: ActorId, key: string, definition: ActorDefinition, host: ActivationHost) {
     this.id = id;
@@ -50,11 +62,6 @@ export class HeldRecord {
 
   get isKnown(): boolean {
     return this.known;
-  }
-
-  /** True when there was one under this name and it is no more. */
-  get isDeleted(): boolean {
-    return this.known && this.held === undefined && this.revision > 0;
   }
 
   /** From the stream's leader. Returns the revision, also of a deletion. */
@@ -74,19 +81,32 @@ export class HeldRecord {
     const record = stored && upgraded(stored, this.definition, this.key);
     this.storedVersion = stored ? versionOf(stored) : 1;
     this.follow(record, entry?.revision ?? 0);
+    this.outcomes = entry ? outcomesIn(entry, stored) : this.compactedOutcomes();
     // The tombstone that the view reported may have been compacted since.
     if (!entry) this.newest = 0;
     // A leader that was deposed and has not heard of it reads what is old.
     this.noticed(this.host.view.get(this.key)?.revision ?? 0);
     this.known = true;
-    const { unacknowledged } = this;
-    this.isLastWrite = !!record && !!unacknowledged && Buffer.compare(entry!.value, unacknowledged) === 0;
   }
 
-  /** Goes on as if there had never been one: the compare-and-set tells if that was wrong. */
-  presumeAbsent(): void {
+  /** A key without an entry may have had a tombstone that was compacted, and its table with it. */
+  private compactedOutcomes(): Outcomes | undefined {
+    const { view } = this.host;
+    const forgotten = Math.min(markIn(view.get(MARK_KEY)?.record).tombstoneRevision, view.revision);
+    return forgotten > 0 ? { forgotten } : undefined;
+  }
+
+  /**
+   * Skips the read for the creation of a key that this host has not seen: the compare-and-set tells if that was wrong.
+   * A kind that allocates addresses reads first, since a needless allocation would have to be released.
+   */
+  presumeAbsent({ event, options }: Mail): boolean {
+    const isCreation = event.type === 'object.create' && !options?.dryRun;
+    if (!isCreation || this.definition.claim || this.host.hasSeen(this.key)) return false;
     this.known = true;
     this.follow(undefined, 0);
+    this.outcomes = this.compactedOutcomes();
+    return true;
   }
 
   /** The record to store next. An unchanged object keeps its resourceVersion. */
@@ -101,31 +121,66 @@ export class HeldRecord {
       : { object, actor: Object.assign({}, actor, { objectRevision }) };
   }
 
-  /** Stored in the newest version that every living host can read. Errors: `STALE_REVISION`, `UNSURE`. */
-  async store(record: ActorRecord): Promise<number> {
-    const readable = this.host.readableByAll(this.id.plural);
-    const version = Math.min(Math.max(this.storedVersion, readable), newestVersion(this.definition));
-    const versioned = downgraded(record, this.definition, version);
-    const stored = encodeRecord(versioned);
-    // A user's machine might modify its context later.
-    if (!this.definition.isHosted) this.host.view.expect(this.key, stored, versioned);
-    try {
-      const write = this.host.bucket.update(this.key, stored, this.revision || NEVER);
-      this.host.deadlines.backlog.track(write);
-      const revision = await write;
-      this.storedVersion = version;
-      this.unacknowledged = undefined;
-      return revision;
-    } catch (error) {
-      if (hasCode(error, 'UNSURE')) this.unacknowledged = stored;
-      throw error;
+  /** Stores the record in the newest version that every running host can read. Errors: those of {@link commit}. */
+  async store(record: ActorRecord, current?: CurrentRequest): Promise<number> {
+    const { host, key, definition } = this;
+    const readable = host.readableByAll(this.id.plural);
+    const version = Math.min(Math.max(this.storedVersion, readable), newestVersion(definition));
+    const { object, actor } = downgraded(record, definition, version);
+    const recordWith = (outcomes: Outcomes | undefined): ActorRecord => ({
+      object,
+      actor: Object.assign({}, actor, { outcomes, requests: undefined }),
+    });
+    let stored = recordWith(this.outcomesWith(current));
+    let value = encodeRecord(stored);
+    if (value.length > host.world.bus.maxPayloadBytes - HEADER_BYTES) {
+      stored = recordWith(this.outcomesWith(current, 0));
+      value = encodeRecord(stored);
     }
+    // A user's machine might modify its context later.
+    if (!definition.isHosted) host.view.expect(key, value, stored);
+    const revision = await this.write(value, (expected) => {
+      const write = host.bucket.update(key, value, expected);
+      host.deadlines.backlog.track(write);
+      return write;
+    });
+    this.storedVersion = version;
+    this.outcomes = committed(stored.actor.outcomes, revision);
+    return revision;
   }
 
-  /** Errors: as of {@link store}. */
-  remove(user?: string): Promise<number> {
-    this.unacknowledged = undefined;
-    return this.host.bucket.delete(this.key, this.held?.revision ?? 0, user);
+  /** Writes a tombstone for the message `applied`. Errors: those of {@link commit}. */
+  async remove(applied: string, user?: string, current?: CurrentRequest): Promise<number> {
+    let outcomes = this.outcomesWith(current);
+    let value = encodeTombstone({ applied, outcomes });
+    if (value.length > MAX_MARKER_BYTES) {
+      outcomes = this.outcomesWith(current && { ...current, warning: undefined }, 0);
+      value = encodeTombstone({ applied, outcomes });
+    }
+    const revision = await this.write(value, (expected) =>
+      this.host.bucket.delete(this.key, expected, user, value),
+    );
+    this.outcomes = committed(outcomes, revision);
+    return revision;
+  }
+
+  private outcomesWith(current: CurrentRequest | undefined, maxSessions?: number): Outcomes | undefined {
+    const table = pruned(this.outcomes, this.host.world.clock.now(), maxSessions);
+    return current ? Object.assign({}, table, { current }) : table;
+  }
+
+  private write(value: Uint8Array, send: (expected: number) => Promise<number>): Promise<number> {
+    const { host, key, revision: base } = this;
+    const isOwner = () => host.owns(this.id);
+    return commit({
+      bucket: host.bucket,
+      key,
+      value,
+      base,
+      attempts: host.limits.commitAttempts,
+      send,
+      isOwner,
+    });
   }
 
   /** What was stored is what is held from now on; none: it was removed. */
@@ -153,4 +208,12 @@ export class HeldRecord {
     this.known = false;
     this.held = undefined;
   }
+}
+
+function outcomesIn(
+  { value, revision, createdAt }: Entry,
+  record: ActorRecord | undefined,
+): Outcomes | undefined {
+  const { requests, outcomes } = record?.actor ?? { requests: undefined, ...decodeTombstone(value) };
+  return requests ? fromRequestIds(requests, revision, createdAt) : committed(outcomes, revision);
 }

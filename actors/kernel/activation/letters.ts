@@ -1,12 +1,15 @@
 // A message of the bus as mail for an actor, and the actor's answer as a message: where bytes become values. Reading
 // throws for the sender; answering never throws, since what is committed is committed.
+
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError, decode, encode, HEADER, respondError } from '../../../messaging/envelope.ts';
+import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import type { Message, Trace } from '../../../messaging/ports.ts';
 import { userOf } from '../../../messaging/user-header.ts';
+import { asksDryRun } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
-import { idOf, numberOf, optionsOf, senderOf } from '../api/requests.ts';
-import { DEADLINE, EFFECT_FAILED, WAKE } from './decide.ts';
+import { identityOf, idOf, numberOf, optionsOf, senderOf } from '../api/requests.ts';
+import { DEADLINE, EFFECT_FAILED, isVerb, WAKE } from './decide.ts';
 import type { Answer, Mail } from './mailbox.ts';
 
 /** What the kernel tells an actor; nobody may say it over the bus. */
@@ -21,15 +24,19 @@ export function mailOf(
 ): Mail {
   const { headers } = message;
   const timeoutMs = numberOf(headers[HEADER.timeout]);
+  const [event, from, options] = [eventOf(message), senderOf(headers), optionsOf(headers)];
+  // Hosts of older releases send writes without a session.
+  const isWrite = (from === 'api' || isVerb(event)) && !asksDryRun(options);
   return {
-    event: eventOf(message),
+    event,
     id: idOf(headers) ?? newId(),
-    from: senderOf(headers),
+    identity: isWrite || headers[HEADER.session] ? identityOf(headers) : undefined,
+    from,
     user: userOf(headers),
     fence: numberOf(headers[HEADER.fence]),
     traceparent: headers[HEADER.traceparent],
     untilMs: timeoutMs === undefined ? undefined : monotonicMs + timeoutMs,
-    options: optionsOf(headers),
+    options,
     sizeBytes: message.data.length,
     answer,
   };
@@ -43,7 +50,9 @@ export function respond(message: Message, given: Answer, trace: Trace): void {
     else respondError(message, given.error);
   } catch (error) {
     trace.log('warn', 'failed to send a response', { subject: message.subject, message: String(error) });
-    if (given.ok) respond(message, { ok: false, error: asTroupeError(error) }, trace);
+    if (!given.ok) return;
+    const why = `its reply cannot be sent: ${asTroupeError(error).message}`;
+    respond(message, { ok: false, error: appliedWithoutResult(why) }, trace);
   }
 }
 

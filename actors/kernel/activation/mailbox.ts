@@ -1,6 +1,8 @@
 // The messages waiting for one actor: first in, first out, bounded. A full mailbox refuses; it never grows.
+
 import type { AnyEventObject } from 'xstate';
 import type { Headers } from '../../../messaging/ports.ts';
+import type { Identity } from '../../../messaging/session.ts';
 import { ADMINISTRATOR, type UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
@@ -13,6 +15,8 @@ export interface Mail {
   readonly event: AnyEventObject;
   /** Identifies the message; a repetition carries the same. */
   readonly id: string;
+  /** Set for a request that must be applied at most once, however many copies arrive. */
+  readonly identity?: Identity;
   readonly from?: string;
   /** The requesting user. Absent for controllers, nodes and unrestricted NATS clients. */
   readonly user?: UserInfo;

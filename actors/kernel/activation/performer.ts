@@ -7,6 +7,7 @@ import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
+import { asksDryRun } from '../../../messaging/verb-options.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { epochOf } from '../api/node-rules.ts';
@@ -127,7 +128,10 @@ export class Performer {
       world: this.options.world,
       cluster: this.options.cluster,
       view: this.options.view,
-      ask: (to, event, how) => this.options.asking.askBetween(id, to, event, { ...sender, ...how }),
+      ask: (to, event, how) => {
+        const identity = how?.id === undefined || asksDryRun(how.options) ? undefined : 'key';
+        return this.options.asking.askBetween(id, to, event, { ...sender, ...how, identity });
+      },
       askNode: (node, verb, body, how) => {
         this.options.inspector.log?.add('request', key, `node/${node}`, verb);
         return this.options.router.askNode(node, verb, body, {

@@ -27,13 +27,8 @@ export async function admit(
   const { bucket, view, world } = host;
   const verb = verbOf(mail.event)!;
   const before = loaded?.record.object;
-  if (verb === 'create' && loaded?.record.actor.createdBy === mail.id) {
-    return { record: undefined, remove: false, effects: [], object: before, value: undefined };
-  }
-  const {
-    options = {},
-    event: { body },
-  } = mail;
+  const { options = {} } = mail;
+  const body: unknown = options.patchType ? mail.event.patch : mail.event.body;
   const dryRun = isDryRun(verb === 'delete' ? deleteOptionsOf(body, options) : options);
   const stored = definition.kind;
   const kind = stored.versions?.find(({ apiVersion }) => apiVersion === options.version) ?? stored;

@@ -12,11 +12,12 @@ import {
   respondError,
   statusOf,
 } from '../../../messaging/envelope.ts';
+import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import type { Bucket, Headers, Message, Subscription } from '../../../messaging/ports.ts';
 import { type ApiAddress, parseApi } from '../../../messaging/subjects.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
 import { userOf } from '../../../messaging/user-header.ts';
-import { checkedOptions } from '../../../messaging/verb-options.ts';
+import { checkedOptions, isMutation } from '../../../messaging/verb-options.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
 import { DISCOVERY } from '../../../schemas/discovery.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -37,7 +38,8 @@ import { asBatch } from './list-batch.ts';
 import { criteriaOf } from './listing.ts';
 import type { NodeRules } from './node-rules.ts';
 import { Reads, type Reply } from './reads.ts';
-import { apiOptionsOf, idOf, numberOf, type Options } from './requests.ts';
+import { settleRefusal } from './refusals.ts';
+import { apiOptionsOf, identityOf, idOf, numberOf, type Options } from './requests.ts';
 import { checkKindSize } from './sizes.ts';
 import { streamOrder } from './streams.ts';
 import { usageReply } from './usage.ts';
@@ -184,6 +186,8 @@ export class Door {
     const user = node === undefined ? userOf(message.headers) : undefined;
     const isPast = isPastRead(address.verb, options);
     if (node !== undefined) {
+      // The rules for nodes read a patch as a merge patch.
+      if (options.patchType) throw new TroupeError('FORBIDDEN', `node "${node}" can only send merge patches`);
       const epoch = numberOf(message.headers[HEADER.epoch]);
       const asked = { ...address, options, body: decode(message.data), epoch };
       await this.options.nodeRules!.mayAsk(node, asked);
@@ -308,13 +312,15 @@ export class Door {
     const warnings: string[] = [];
     const warn = (text: string) => void warnings.push(text);
     const read = () => perform(id, undefined, host, {});
-    const admitted = await admitAction({ verb, ...id }, { body, options, user, warn, read }, host);
-    const value = await perform(id, admitted, host, {
-      id: idOf(message.headers),
-      options,
-      user,
-      traceparent,
-    });
+    const identity = isMutation(verb, body, options) ? identityOf(message.headers) : undefined;
+    const request = { id: idOf(message.headers), identity, options, user, traceparent };
+    const admitted = await admitAction({ verb, ...id }, { body, options, user, warn, read }, host).catch(
+      async (error: unknown) => {
+        await settleRefusal(host.router, id, verb, request, error);
+        throw appliedWithoutResult(`its retry was refused: ${asTroupeError(error).message}`);
+      },
+    );
+    const value = await perform(id, admitted, host, request);
     return { value, headers: headersOf({ warnings }) };
   }
 

@@ -2,6 +2,7 @@
 
 import { decode, HEADER } from '../../../messaging/envelope.ts';
 import type { Headers, Message } from '../../../messaging/ports.ts';
+import { type Identity, parseStamp } from '../../../messaging/session.ts';
 import {
   checkedOptions,
   HEADER_OPTIONS,
@@ -37,6 +38,17 @@ export function optionsOf(headers: Headers): Options | undefined {
 /** The id of the message; undefined when it has none. */
 export function idOf(headers: Headers): string | undefined {
   return bounded(headers, HEADER.id, MAX_ID);
+}
+
+/**
+ * How the copies of a write are recognised. Undefined without an ID, since the sender cannot repeat it then.
+ * Errors: `BAD_REQUEST`.
+ */
+export function identityOf(headers: Headers): Identity | undefined {
+  const session = headers[HEADER.session];
+  if (headers[HEADER.id]) return !session || session === 'key' ? 'key' : parseStamp(session);
+  if (session) throw new TroupeError('BAD_REQUEST', `header ${HEADER.session} needs ${HEADER.id}`);
+  return undefined;
 }
 
 export function senderOf(headers: Headers): string | undefined {

@@ -16,6 +16,7 @@ import { applyDocument, withLastApplied } from './merge.ts';
 import { applyAsOwner, checkManager } from './ownership/apply.ts';
 import { isUnchanged, withManagedFields } from './ownership/managed-fields.ts';
 import { checkAndTrack } from './ownership/tracking.ts';
+import { asMergePatch } from './patch-types.ts';
 import { checkRevision, checkUid } from './preconditions.ts';
 import type { Admitting } from './validation.ts';
 import type { VerbContext } from './verb-context.ts';
@@ -58,17 +59,15 @@ export function* performVerb(request: VerbRequest, context: VerbContext): Admitt
   }
   if (verb === 'patch') {
     const current = existing(context);
-    if (typeof body !== 'object' || body === null || Array.isArray(body)) {
-      throw new TroupeError('BAD_REQUEST', 'a patch must be an object (JSON merge patch, RFC 7386)');
-    }
-    checkUid((body as Partial<KubeObject>).metadata?.uid, current.object);
     checkRevision(request.options.resourceVersion, context);
-    checkRevision((body as Partial<KubeObject>).metadata?.resourceVersion, context);
+    const merge = asMergePatch(request, context);
+    checkUid(merge.metadata?.uid, current.object);
+    checkRevision(merge.metadata?.resourceVersion, context);
     if (part) {
       const definition = { ...context.definition, checkUpdate: part.checkUpdate };
-      return yield* change(part.update(current.object, body), request, { ...context, definition });
+      return yield* change(part.update(current.object, merge), request, { ...context, definition });
     }
-    const patch = subresource ? { status: (body as KubeObject).status ?? {} } : body;
+    const patch = subresource ? { status: merge.status ?? {} } : merge;
     const wanted = mergePatch(current.object, patch) as KubeObject;
     return yield* (subresource ? changeStatus : change)(wanted, request, context);
   }

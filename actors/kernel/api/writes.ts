@@ -1,25 +1,27 @@
 // The writes of the NATS API: each is checked, and passed to the mailbox of its actor.
 
 import type { AnyEventObject } from 'xstate';
-import { decode, HEADER } from '../../../messaging/envelope.ts';
+import { asTroupeError, decode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import { appliedWithoutResult } from '../../../messaging/outcome.ts';
 import type { Bucket, Message } from '../../../messaging/ports.ts';
 import type { ApiAddress } from '../../../messaging/subjects.ts';
-import { deleteOptionsOf } from '../../../messaging/verb-options.ts';
+import { deleteOptionsOf, isMutation } from '../../../messaging/verb-options.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
+import { isStatus, TroupeError } from '../../../schemas/errors.ts';
 import { converted, inVersion } from '../../../schemas/kind.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ActivationHost } from '../activation/activation-host.ts';
 import { respond } from '../activation/letters.ts';
 import { eventDefinition, writeEvent } from '../events/event-writes.ts';
-import type { VerbHost } from '../registry/definition.ts';
+import type { ActorDefinition, VerbHost } from '../registry/definition.ts';
 import { hasHost } from '../registry/hosted.ts';
 import type { Done } from '../sharding/asking.ts';
 import { decodeRecord } from '../store/record.ts';
 import { named } from './naming.ts';
-import { idOf, numberOf, type Options } from './requests.ts';
+import { settleRefusal } from './refusals.ts';
+import { identityOf, idOf, numberOf, type Options } from './requests.ts';
 import { checkKindSize } from './sizes.ts';
 import { checkDepth, notFound } from './verbs.ts';
 
@@ -59,38 +61,59 @@ export async function write(
   const deletion = verb === 'delete' ? { dryRun: deleteOptionsOf(given, options).dryRun } : {};
   const id = idOf(message.headers);
   const { name, body } = named(verb, address, given, id, (length) => host.world.random.token(length));
-  const makes = verb === 'create' || verb === 'apply';
   const kind =
     definition.kind.versions?.find(({ apiVersion }) => apiVersion === (body as KubeObject)?.apiVersion) ??
     addressed;
-  if (makes && definition.isTerminating && !host.view.get(keyOf({ plural, namespace, name }))) {
-    throw new TroupeError(
-      'UNSUPPORTED',
-      'create not allowed while custom resource definition is terminating',
-    );
-  }
-  if (definition.isHosted) await checkHosted(host, kind);
   const custom = definition.kind.versions && { version: kind.apiVersion, mustHandle: verb === 'ask' };
-  if (kind.namespaced && makes) await checkNamespace(host, { plural, namespace, name });
   const target = { plural, namespace, name };
+  // A host of an older release would take the `body` of any patch for a merge patch.
+  const payload = options.patchType ? { patch: body } : { body };
   const event = EVENT_VERBS.includes(verb)
     ? eventIn(body, kind, definition.isHosted)
-    : { type: `object.${verb}`, body };
+    : { type: `object.${verb}`, ...payload };
   const sender = {
     from: address.node === undefined ? 'api' : `node/${address.node}`,
     id,
+    identity: isMutation(verb, given, options) ? identityOf(message.headers) : undefined,
     user,
     traceparent,
     options: { ...options, ...deletion, ...custom },
     withinMs: patienceOf(host, message),
   };
+  const send = (done: Done) => reply(host, message, kind, done);
+  let earlier: Done | undefined;
+  try {
+    if (definition.isHosted) await checkHosted(host, kind);
+    if (verb === 'create' || verb === 'apply') await checkCreation(host, definition, target);
+  } catch (error) {
+    if (definition === eventDefinition) throw error;
+    earlier = await settleRefusal(host.router, target, event.type, sender, error);
+  }
   if (definition === eventDefinition) {
     const mail = { ...sender, id: id ?? host.world.random.uuid(), event, answer: () => {} };
-    return reply(host, message, kind, await writeEvent(host, events, target, mail));
+    return send(await writeEvent(host, events, target, mail));
   }
-  if (!kind.convertAll) return host.ask(target, event, sender, (done) => reply(host, message, kind, done));
-  const { value, headers } = await host.router.ask(target, event, sender);
-  reply(host, message, kind, { value: await converted(value as KubeObject, kind), headers });
+  if (!kind.convertAll) return earlier ? send(earlier) : host.ask(target, event, sender, send);
+  const { value, headers } = earlier ?? (await host.router.ask(target, event, sender));
+  const shown = isStatus(value) ? value : await converted(value as KubeObject, kind).catch(unconverted);
+  send({ value: shown, headers });
+}
+
+function unconverted(error: unknown): never {
+  throw appliedWithoutResult(`its result cannot be converted: ${asTroupeError(error).message}`);
+}
+
+async function checkCreation(
+  host: VerbHost,
+  { kind, isTerminating }: ActorDefinition,
+  id: ActorId,
+): Promise<void> {
+  if (isTerminating && !host.view.get(keyOf(id)))
+    throw new TroupeError(
+      'UNSUPPORTED',
+      'create not allowed while custom resource definition is terminating',
+    );
+  if (kind.namespaced) await checkNamespace(host, id);
 }
 
 /** So long that whoever asks hears what became of it, and not only that its time is over. */
@@ -106,7 +129,7 @@ function reply(host: VerbHost, message: Message, kind: Kind, { value, headers }:
   for (const name of [HEADER.result, HEADER.warning]) if (headers[name]) shown[name] = headers[name];
   respond(
     message,
-    { ok: true, value: inVersion(value as KubeObject, kind), headers: shown },
+    { ok: true, value: isStatus(value) ? value : inVersion(value as KubeObject, kind), headers: shown },
     host.world.trace,
   );
 }

@@ -1,19 +1,22 @@
 // Writes of Events by API clients. Events have no actors: the host that receives the request admits it, and commits to
 // the Events bucket by compare-and-set.
+
 import { HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { eventKind } from '../../../schemas/event.ts';
 import type { ActivationHost } from '../activation/activation-host.ts';
+import { commit } from '../activation/commit.ts';
 import { type Decision, headersOf } from '../activation/decide.ts';
 import type { Mail } from '../activation/mailbox.ts';
+import { unstored } from '../activation/retry-errors.ts';
 import { admit } from '../admission/pipeline.ts';
 import type { VerbOutcome } from '../api/verbs.ts';
 import { passiveActor } from '../registry/passive.ts';
 import type { Done } from '../sharding/asking.ts';
 import { keptRecord } from '../store/kept.ts';
-import { decodeRecord, encodeRecord, present } from '../store/record.ts';
+import { decodeRecord, encodeRecord, encodeTombstone, present } from '../store/record.ts';
 import { revisionOffset } from './event-reader.ts';
 
 /** The bucket is in the memory of the NATS server. */
@@ -53,13 +56,24 @@ export async function writeEvent(
         details,
       });
     }
+    const value = remove ? encodeTombstone({ applied: mail.id }) : encodeRecord(record);
+    const send = (expected: number) =>
+      remove ? bucket.delete(key, expected, undefined, value) : bucket.update(key, value, expected);
+    const { commitAttempts: attempts } = host.limits;
     try {
-      const stored = await (remove
-        ? bucket.delete(key, revision)
-        : bucket.update(key, encodeRecord(record), revision));
+      const stored = await commit({
+        bucket,
+        key,
+        value,
+        base: entry?.revision ?? 0,
+        attempts,
+        send,
+        isOwner: () => true,
+      });
       return { value: present(record.object, stored + offset), headers };
     } catch (error) {
-      if (!hasCode(error, 'STALE_REVISION', 'UNSURE') || attempt >= host.limits.commitAttempts) throw error;
+      if (!hasCode(error, 'STALE_REVISION')) throw error;
+      if (attempt >= attempts) throw unstored(key, error);
     }
   }
 }

@@ -5,7 +5,7 @@
 // therefore cannot duplicate or reorder facts.
 import { FactLog } from '../../../messaging/fact-log.ts';
 import type { Entry } from '../../../messaging/ports.ts';
-import { recordIn } from '../history/changes.ts';
+import { isOutcomeOnly, recordIn } from '../history/changes.ts';
 import { storeStart } from '../history/window.ts';
 import type { Host } from '../host.ts';
 import type { ActorRecord } from '../store/record.ts';
@@ -86,6 +86,7 @@ export class FactRelay {
     for await (const event of bucket.watch({ fromRevision, signal })) {
       if (event.type === 'current' || event.entry.createdAt <= expiredAt) continue;
       const { key, revision, createdAt: at, operation } = event.entry;
+      if (operation === 'delete' && isOutcomeOnly(event.entry)) continue;
       const record = recordIn(event.entry);
       if (operation === 'put') live.set(key, record && summaryOf(record));
       const summary = live.has(key) ? live.get(key) : await this.summaryBefore(event.entry);

@@ -1,4 +1,4 @@
-// Describes the entries of one key as changes. The cause is derived from what a record holds anyway, its request IDs,
+// Describes the entries of one key as changes. The cause is derived from what a record holds anyway, its request,
 // fences and deadlines, so that history adds only the username to a write.
 
 import type { ChangeCause, ObjectChange } from '../../../messaging/history.ts';
@@ -6,7 +6,7 @@ import type { Entry } from '../../../messaging/ports.ts';
 import { preciseTimestamp } from '../../../schemas/time.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { inNewestVersion } from '../registry/versions.ts';
-import { type ActorRecord, decodeRecord } from '../store/record.ts';
+import { type ActorRecord, decodeRecord, decodeTombstone } from '../store/record.ts';
 import { boundedDiff, diffOf } from './diff.ts';
 
 /** Undefined for a tombstone, and for a foreign value, which the view also treats as absent. */
@@ -16,6 +16,12 @@ export function recordIn({ key, value, operation }: Entry): ActorRecord | undefi
   } catch {
     return undefined;
   }
+}
+
+/** True for a version that only stores the outcome of a request which changed nothing. */
+export function isOutcomeOnly(entry: Entry): boolean {
+  const state = entry.operation === 'put' ? recordIn(entry)?.actor : decodeTombstone(entry.value);
+  return state?.outcomes?.current?.isOutcomeOnly === true;
 }
 
 export function isCreation(record: ActorRecord | undefined): boolean {
@@ -50,12 +56,20 @@ export function changesOf(
 }
 
 function causeOf(before: ActorRecord | undefined, after: ActorRecord, atMs: number): ChangeCause {
-  const { applied: id, requests, fences = {}, deadlines, quarantine, storedAt = atMs } = after.actor;
+  const {
+    applied: id,
+    outcomes,
+    requests,
+    fences = {},
+    deadlines,
+    quarantine,
+    storedAt = atMs,
+  } = after.actor;
   const from = Object.keys(fences).find((sender) => fences[sender] !== before?.actor.fences?.[sender]);
   if (isCreation(after)) return { type: 'create', id, from };
   if (!before) return { type: 'unknown', id };
   if (quarantine && !before.actor.quarantine) return { type: 'quarantine', id, name: quarantine.event };
-  if (requests?.at(-1) === id) {
+  if (outcomes?.current || requests?.at(-1) === id) {
     const isDelete = after.object.metadata.deletionTimestamp !== before.object.metadata.deletionTimestamp;
     return { type: isDelete ? 'delete' : 'update', id, from };
   }

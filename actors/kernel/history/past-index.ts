@@ -6,7 +6,7 @@
 import { MAX_HISTORY } from '../../../messaging/buckets.ts';
 import type { Point } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';
-import { isCreation, recordIn } from './changes.ts';
+import { isCreation, isOutcomeOnly, recordIn } from './changes.ts';
 import { gone, type HistorySource, type Stamp, windowStart } from './window.ts';
 
 export interface PastIndex {
@@ -63,7 +63,7 @@ async function summarise(
       first: stamp,
       last: stamp,
       count: 0,
-      isCreatedLater: isLater && isCreation(recordIn(entry)),
+      isCreatedLater: isLater && (operation === 'put' ? isCreation(recordIn(entry)) : isOutcomeOnly(entry)),
     };
     history.last = stamp;
     history.count += 1;

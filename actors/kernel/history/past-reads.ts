@@ -11,7 +11,7 @@ import { notFound } from '../api/verbs.ts';
 import type { VerbHost } from '../registry/definition.ts';
 import { withoutLeader } from '../store/freshness.ts';
 import { presentRecord } from '../store/record.ts';
-import { changesOf, recordIn } from './changes.ts';
+import { changesOf, isOutcomeOnly, recordIn } from './changes.ts';
 import { indexAt, type PastIndex } from './past-index.ts';
 import { gone, scan } from './window.ts';
 
@@ -93,8 +93,9 @@ export class PastReads {
     const since = options.since === undefined ? undefined : await this.pointOf(options.since);
     // Confirms the leader, as `pointOf` does.
     if (!since) await bucket.lastRevision().catch(withoutLeader);
-    const entries = await bucket.history(keyOf(id));
-    if (since) await indexAt(this.host, entries, since);
+    const stored = await bucket.history(keyOf(id));
+    if (since) await indexAt(this.host, stored, since);
+    const entries = stored.filter((entry) => !isOutcomeOnly(entry));
     if (entries.length === 0) throw notFound(id);
     const diffBytes = kind.confidential ? 0 : pageBytes(world.bus) / 2;
     const changes = changesOf(entries, diffBytes, this.host.registry.get(id.plural)).filter(

@@ -90,7 +90,7 @@ export type OwnVerb = (
   id: ActorId,
   body: unknown,
   host: VerbHost,
-  request: Pick<Sender, 'id' | 'options' | 'user' | 'traceparent'>,
+  request: Pick<Sender, 'id' | 'identity' | 'options' | 'user' | 'traceparent'>,
 ) => Promise<unknown>;
 
 /** Throws when a write exceeds a limit of the cluster. `before` is undefined for a new object. */

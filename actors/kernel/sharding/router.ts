@@ -1,13 +1,15 @@
-// Finds the host that holds an actor and speaks to it over the bus, even when that host is this one, so that nothing
-// works only locally. Retries for as long as the sender may wait; the message keeps its id, so a repetition is known.
-import { answerOf, encode, HEADER } from '../../../messaging/envelope.ts';
+// Sends a message to the host that owns an actor, over the bus even when that host is this one, so that nothing works
+// only locally. It retries for as long as the sender may wait. Writes are numbered, so that a retry is recognised.
+import { answerOf, decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
+import { isFinal, isNotApplied, staleStampRevision, unknownOutcome } from '../../../messaging/outcome.ts';
 import type { Bus, Clock, Headers, Message } from '../../../messaging/ports.ts';
+import { type Identity, Session, type Stamp, stampHeader } from '../../../messaging/session.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { userHeader } from '../../../messaging/user-header.ts';
+import { asksDryRun } from '../../../messaging/verb-options.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
-import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { asRepeated } from '../activation/retry-errors.ts';
+import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
 import { backOff, type KernelLimits } from '../limits.ts';
 
 export interface RouterOptions {
@@ -16,6 +18,8 @@ export interface RouterOptions {
   readonly subjects: Subjects;
   readonly limits: KernelLimits;
   readonly newId: () => string;
+  /** The newest revision that this host has seen. */
+  readonly view?: { readonly revision: number };
   /** True for a kind that users' services host. */
   readonly isHosted?: (plural: string) => boolean;
 }
@@ -25,6 +29,8 @@ export interface Sender {
   readonly user?: UserInfo;
   readonly fence?: number;
   readonly id?: string;
+  /** Set if the client can send this write again. Otherwise the router numbers it. */
+  readonly identity?: Identity;
   readonly traceparent?: string;
   readonly options?: Readonly<Record<string, unknown>>;
   /** Which machine of a node's name is spoken to. */
@@ -37,6 +43,15 @@ export interface Sender {
   readonly isPatient?: boolean;
 }
 
+/** What the attempts of one request share. */
+interface Attempts {
+  /** An attempt may have been applied. */
+  isUnsure: boolean;
+  readonly stamp?: (isRetry: boolean) => Stamp;
+}
+
+/** Messages that the kernel sends to every actor. They carry state, so a repetition does no harm. */
+const LEVEL_TRIGGERED = /^(actor|child)\./;
 const FIRST_RETRY_MS = 20;
 const MOST_RETRY_MS = 1_000;
 /** A try that has less time than this is not begun: what was told before says more than its silence. */
@@ -44,23 +59,47 @@ export const LEAST_TRY_MS = 1_000;
 
 export class Router {
   private readonly options: RouterOptions;
+  private readonly session = new Session();
 
   constructor(options: RouterOptions) {
     this.options = options;
   }
 
-  /** Asks an actor; resolves to the answer after its commit, or throws the error it answered with. */
-  async ask(id: ActorId, event: object, sender: Sender): Promise<{ value: unknown; headers: Headers }> {
-    const { subjects, limits } = this.options;
-    const mailbox = this.options.isHosted?.(id.plural) ? subjects.hosted(id.plural).mailbox : subjects.mail;
-    const subject = mailbox(shardOf(id, limits.shards), id);
-    const attempts = { isUnsure: false };
-    const message = await this.repeat(subject, encode(event), sender, keyOf(id), attempts);
+  /** Resolves to the actor's reply after its commit. Errors: its refusal; `TIMEOUT` if the outcome is unknown. */
+  async ask(to: ActorId, event: object, sender: Sender): Promise<{ value: unknown; headers: Headers }> {
+    const { subjects, limits, newId, view } = this.options;
+    const isHosted = this.options.isHosted?.(to.plural) === true;
+    const subject = (isHosted ? subjects.hosted(to.plural).mailbox : subjects.mail)(
+      shardOf(to, limits.shards),
+      to,
+    );
+    const { id = newId(), identity } = sender;
+    const key = keyOf(to);
+    const ticket = !identity && isWrite(event, sender, isHosted) ? this.session.begin(key, id) : undefined;
+    const since = view?.revision ?? 0;
+    const stamp =
+      typeof identity === 'object'
+        ? (isRetry: boolean) => ({ ...identity, isRetry: isRetry || identity.isRetry })
+        : ticket && ((isRetry: boolean) => ticket.stamp(since, isRetry));
+    const attempts: Attempts = { isUnsure: false, stamp };
     try {
+      const message = await this.repeat(
+        subject,
+        encode(event),
+        Object.assign({}, sender, { id }),
+        key,
+        attempts,
+      );
       return { value: answerOf(message), headers: message.headers };
     } catch (error) {
-      // An attempt whose reply was lost may have deleted the object.
-      throw attempts.isUnsure && hasCode(error, 'NOT_FOUND') ? asRepeated(error) : error;
+      if (!(error instanceof TroupeError) || isFinal(error) || !(identity || ticket)) throw error;
+      if (attempts.isUnsure && isNotApplied(error)) throw unknownOutcome(error);
+      const isBehind = ticket && staleStampRevision(error) !== undefined;
+      throw isBehind
+        ? new TroupeError('UNAVAILABLE', `this host is behind the store: ${error.message}`)
+        : error;
+    } finally {
+      ticket?.end();
     }
   }
 
@@ -75,7 +114,7 @@ export class Router {
     data: Uint8Array,
     sender: Sender,
     who: string,
-    attempts = { isUnsure: false },
+    attempts: Attempts = { isUnsure: false },
   ): Promise<Message> {
     const { bus, clock, limits, newId } = this.options;
     const withinMs = sender.withinMs ?? limits.askMs;
@@ -84,6 +123,7 @@ export class Router {
       [HEADER.id]: sender.id ?? newId(),
       [HEADER.from]: sender.from,
     };
+    if (sender.identity === 'key') headers[HEADER.session] = 'key';
     if (sender.fence !== undefined) headers[HEADER.fence] = String(sender.fence);
     if (sender.epoch !== undefined) headers[HEADER.epoch] = String(sender.epoch);
     if (sender.traceparent) headers[HEADER.traceparent] = sender.traceparent;
@@ -99,12 +139,14 @@ export class Router {
       try {
         const timeoutMs = Math.max(1, Math.min(limits.tryMs, leftMs));
         const timeout = String(Math.max(1, Math.round(leftMs)));
+        const stamp = attempts.stamp && { [HEADER.session]: stampHeader(attempts.stamp(attempts.isUnsure)) };
         const message = await bus.request(subject, data, {
           timeoutMs,
-          headers: Object.assign({}, headers, { [HEADER.timeout]: timeout }),
+          headers: Object.assign({}, headers, stamp, { [HEADER.timeout]: timeout }),
         });
-        const isAnswered = sender.isPatient || message.headers[HEADER.serviceErrorCode] !== '503';
-        if (isAnswered || isLast()) return message;
+        if (message.headers[HEADER.serviceErrorCode] !== '503') return message;
+        attempts.isUnsure ||= (decode(message.data) as Status | undefined)?.details?.moved === true;
+        if (sender.isPatient || isLast()) return message;
       } catch (error) {
         if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
         attempts.isUnsure ||= error.code === 'TIMEOUT';
@@ -115,6 +157,11 @@ export class Router {
       await clock.sleep(pauseMs);
     }
   }
+}
+
+function isWrite({ type = '' }: { type?: string }, { from, options }: Sender, isHosted: boolean): boolean {
+  if (asksDryRun(options)) return false;
+  return from === 'api' || type.startsWith('object.') || (isHosted && !LEVEL_TRIGGERED.test(type));
 }
 
 function unanswered(error: TroupeError, who: string, withinMs: number): TroupeError {

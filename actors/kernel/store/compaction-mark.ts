@@ -46,7 +46,7 @@ export async function advanceMark(bucket: Bucket, to: MarkStatus): Promise<void>
   });
 }
 
-function markIn(record: ActorRecord | undefined): CompactionMark {
+export function markIn(record: ActorRecord | undefined): CompactionMark {
   const { compactedRevision = 0, tombstoneRevision = 0 } = statusIn(record);
   return { compactedRevision, tombstoneRevision };
 }

@@ -21,6 +21,10 @@ export class Recent<T> {
     [this.old, this.young, this.bytes] = [this.young, new Map(), 0];
   }
 
+  has(key: string): boolean {
+    return this.young.has(key) || this.old.has(key);
+  }
+
   /** Removes the value of a key and returns it. */
   take(key: string): T | undefined {
     const generation = this.young.has(key) ? this.young : this.old;

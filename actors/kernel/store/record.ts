@@ -5,6 +5,7 @@ import { decode, encode } from '../../../messaging/envelope.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { State } from '../activation/step.ts';
+import type { Outcomes } from './outcomes.ts';
 
 export interface Quarantine {
   readonly since: string;
@@ -36,7 +37,9 @@ export interface ActorState {
   readonly user?: string;
   /** The span of this commit, if it is part of a sampled trace. */
   readonly traceparent?: string;
-  /** Ids of the last API requests carried out, oldest first: one that comes again is not carried out again. */
+  /** What became of recent requests. */
+  readonly outcomes?: Outcomes;
+  /** @deprecated Only read: the IDs of the last requests, in a record that has no `outcomes`. */
   readonly requests?: readonly string[];
   /** The highest revision that each sender of fenced messages has spoken from. */
   readonly fences?: Readonly<Record<string, number>>;
@@ -53,14 +56,8 @@ export interface ActorState {
   readonly version?: number;
 }
 
-/** Requests and senders remembered in a record; the oldest are forgotten first. */
-const REMEMBERED_REQUESTS = 8;
+/** Senders remembered in a record; the oldest are forgotten first. */
 const REMEMBERED_SENDERS = 32;
-
-/** The requests of a record after one more. */
-export function requestsAfter(before: ActorState | undefined, id: string): readonly string[] {
-  return [...(before?.requests ?? []), id].slice(-REMEMBERED_REQUESTS);
-}
 
 /** The fences of a record after a message from `from`, sent from revision `fence`. */
 export function fencesAfter(
@@ -89,6 +86,24 @@ export function decodeRecord(value: Uint8Array, key: string): ActorRecord {
     throw new TroupeError('INTERNAL', `the value stored under "${key}" is not an object record`);
   }
   return record as ActorRecord;
+}
+
+/** The value of a delete marker: what the next object of that name must know. It holds nothing of the object. */
+export type Tombstone = Partial<Pick<ActorState, 'applied' | 'outcomes'>>;
+
+/** JSON in printable ASCII. */
+export function encodeTombstone(tombstone: Tombstone): Uint8Array {
+  const escaped = (char: string) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return Buffer.from(JSON.stringify(tombstone).replace(/[^ -~]/g, escaped));
+}
+
+/** Empty for a marker that another NATS client wrote. */
+export function decodeTombstone(value: Uint8Array): Tombstone {
+  try {
+    return decode(value) ?? {};
+  } catch {
+    return {};
+  }
 }
 
 /** The machine's state as the machine knows it. */

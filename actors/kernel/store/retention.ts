@@ -14,7 +14,7 @@ export interface Retention {
 }
 
 export const DEFAULT_RETENTION = { maxAgeMs: 3_600_000, maxBytes: 256 * 2 ** 20 } as const;
-/** Clients retry a request for 30 s, and a host recognises a repeated create from the history. */
+/** Clients retry a request for 30 s, and a host rebuilds its first reply from the history. */
 export const MIN_RETENTION = { maxAgeMs: 30_000, maxBytes: 2 ** 20 } as const;
 
 /** The fields that are set; undefined if none is. Errors: `BAD_REQUEST`. */

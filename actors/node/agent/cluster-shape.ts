@@ -22,10 +22,11 @@ export async function clusterShape(
 ): Promise<ClusterShape | undefined> {
   const subject = subjectsOf(cluster).fromNode(node).cluster('shape');
   // The first host that is asked may stand still.
-  const asked = { bus, clock, timeoutMs: ANSWER_MS, headers: {}, againMs: CLIENT_LIMITS.readAgainMs };
+  const asked = { clock, timeoutMs: ANSWER_MS, againMs: CLIENT_LIMITS.readAgainMs };
+  const send = (timeoutMs: number) => bus.request(subject, EMPTY, { timeoutMs });
   for (let attempt = 0; !signal.aborted; attempt += 1) {
     try {
-      const answer = answerOf(await question(subject, EMPTY, asked)) as ClusterShape;
+      const answer = answerOf(await question(send, asked)) as ClusterShape;
       if (Number.isSafeInteger(answer?.shards) && answer.shards > 0) return answer;
       throw new TroupeError('INTERNAL', `cluster "${cluster}" did not report its shard count`);
     } catch (error) {

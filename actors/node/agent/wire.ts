@@ -80,8 +80,8 @@ export class Wire {
     };
     if (this.epoch !== undefined) headers[HEADER.epoch] = String(this.epoch);
     const data = body === undefined ? new Uint8Array(0) : encode(body);
-    const { requestMs: timeoutMs } = this.limits;
-    const message = await question(subject, data, { bus, clock, timeoutMs, headers, againMs });
+    const send = (timeoutMs: number) => bus.request(subject, data, { timeoutMs, headers });
+    const message = await question(send, { clock, timeoutMs: this.limits.requestMs, againMs });
     if (message.headers[HEADER.serviceErrorCode] === '503' && message.data.length === 0) {
       throw new TroupeError('UNAVAILABLE', `${subject}: no responders`);
     }

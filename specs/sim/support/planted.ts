@@ -34,7 +34,7 @@ function passedOn(bucket: Bucket): Bucket {
     getRevision: (key, revision) => bucket.getRevision(key, revision),
     update: (key, value, expected) => bucket.update(key, value, expected),
     put: (key, value) => bucket.put(key, value),
-    delete: (key, expected) => bucket.delete(key, expected),
+    delete: (...args) => bucket.delete(...args),
     history: (key) => bucket.history(key),
     trim: (key, revision, options) => bucket.trim(key, revision, options),
     usage: () => bucket.usage(),

@@ -139,7 +139,7 @@ describe('a request without an answer', () => {
     rig.script = (asked) => {
       if (rig.asked.length === 1) first = asked;
       // The host that was asked first only was slow.
-      if (rig.asked.length === 3) first!.answer(podOf('web', 1));
+      if (rig.asked.length === 3) first!.answer(podOf('web', 1), { 'Troupe-Result': 'created' });
     };
     expect(await rig.clock.until(ask(rig.client))).toMatchObject({ metadata: { name: 'web' } });
     expect(rig.asked.map(({ atMs }) => atMs)).toEqual([0, againMs, 2.5 * againMs]);
@@ -170,12 +170,14 @@ describe('a request without an answer', () => {
     expect(rig.asked).toHaveLength(1);
   });
 
-  test('a deletion whose answer was lost is done when the object is gone', async () => {
+  test('a refusal that is not final does not hide a copy without an answer', async () => {
     const rig = new ScriptedDoor();
     rig.script = ({ fail }) => {
       if (rig.asked.length > 1) fail(notFound());
     };
-    expect(await rig.clock.until(rig.client.delete('pods', 'web'))).toMatchObject({ kind: 'Status' });
+    await expect(rig.clock.until(rig.client.delete('pods', 'web'))).rejects.toMatchObject({
+      code: 'TIMEOUT',
+    });
     rig.script = ({ fail }) => fail(notFound());
     await expect(rig.clock.until(rig.client.delete('pods', 'web'))).rejects.toMatchObject({
       code: 'NOT_FOUND',

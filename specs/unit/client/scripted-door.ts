@@ -1,7 +1,7 @@
 // A public door that answers as a spec says, to show a client what a sound cluster rarely shows it: lost
 // answers, broken streams, revisions no longer kept. A clock that the spec moves.
 import { type Client, type ClientOptions, clientOf } from '../../../messaging/client/index.ts';
-import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
+import { decode, encode, HEADER, respondError } from '../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../messaging/memory/index.ts';
 import type { Message } from '../../../messaging/ports.ts';
 import {
@@ -80,7 +80,7 @@ export class ScriptedDoor {
       fail: (error) => {
         const status = error.toStatus();
         if (streamed) message.respond(new Uint8Array(), { [HEADER.end]: JSON.stringify(status) });
-        else message.respond(encode(status));
+        else respondError(message, error);
       },
       cancelled: () => cancelled,
       stream: (stream) => {

@@ -1,13 +1,6 @@
 // Objects over HTTPS as kubectl asks for them: what comes back, and what is stored.
 
 import { gunzipSync } from 'node:zlib';
-import { GATEWAY_LIMITS } from '../../../gateway/limits.ts';
-import { patchObject } from '../../../gateway/objects/patch.ts';
-import { targetOf } from '../../../gateway/objects/target.ts';
-import type { Asked } from '../../../gateway/request.ts';
-import { Door } from '../../../messaging/client/door.ts';
-import type { Client } from '../../../messaging/client/index.ts';
-import { TroupeError } from '../../../schemas/errors.ts';
 import { type ClusterGateway, startSpecGateway } from '../../support/gateway.ts';
 
 let gateway: ClusterGateway;
@@ -24,25 +17,17 @@ const map = (name: string, more: object = {}) => ({
 });
 const MAPS = '/api/v1/namespaces/default/configmaps';
 
-test('a patch gets through although the object changes all the time', async () => {
-  const current = { ...map('busy', { resourceVersion: '1' }), data: {} };
-  let overtaken = 0;
-  const answer = async (verb: string) => {
-    if (verb === 'patch' && overtaken < 20) {
-      overtaken += 1;
-      throw new TroupeError('CONFLICT', 'the object has been modified');
-    }
-    return { value: current, warnings: [], headers: {} };
-  };
-  const headers = { 'content-type': 'application/json-patch+json' };
-  const body = async () => [{ op: 'add', path: '/data/a', value: 'x' }];
-  const asked = { headers, query: new URLSearchParams(), body } as unknown as Asked;
-  const target = await targetOf(
-    { version: 'v1', namespace: 'default', plural: 'configmaps', name: 'busy' },
-    {} as any,
-  );
-  const client = { door: { ask: answer, patch: Door.prototype.patch } } as unknown as Client;
-  expect((await patchObject(client, asked, target, GATEWAY_LIMITS)).status).toBe(200);
+test('200 concurrent patches of every type all get through, each with its own result', async () => {
+  await ask('POST', MAPS, { body: { ...map('busy'), data: { by: '' } } });
+  const types = ['json-patch', 'strategic-merge-patch', 'merge-patch'];
+  const patch = (by: string, n: number) =>
+    ask('PATCH', `${MAPS}/busy`, {
+      headers: { 'content-type': `application/${types[n % 3]}+json` },
+      body: n % 3 === 0 ? [{ op: 'replace', path: '/data/by', value: by }] : { data: { by } },
+    });
+  const callers = Array.from({ length: 200 }, (_, n) => `caller-${n}`);
+  expect((await Promise.all(callers.map(patch))).map(({ value }) => value.data?.by)).toEqual(callers);
+  await ask('DELETE', `${MAPS}/busy`);
 });
 
 test('an object is created, read, replaced and deleted', async () => {

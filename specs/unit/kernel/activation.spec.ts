@@ -84,13 +84,18 @@ test('a deletion that is sent again after the object has gone is recognised', as
   const { send } = await started();
   const remove = (id: string) => send('object.delete', { [HEADER.id]: id, [HEADER.from]: 'api' });
   await send('object.patch', {}, { metadata: { finalizers: ['example.com/kept'] } });
-  await remove('first');
+  const deleted = await remove('first');
   await send('object.patch', {}, { metadata: { finalizers: null } });
-  expect(await remove('first')).toMatchObject({ code: 404, details: { repeated: true } });
-  expect((await remove('other')).details).toEqual({ name: 'c', kind: 'counters', troupeCode: 'NOT_FOUND' });
+  expect(await remove('first')).toEqual(deleted);
+  expect((await remove('other')).details).toEqual({
+    name: 'c',
+    kind: 'counters',
+    troupeCode: 'NOT_FOUND',
+    final: true,
+  });
 });
 
-test('a host whose deletion got no reply says that its next attempt is a repetition', async () => {
+test('a deletion between hosts succeeds although its first reply is lost', async () => {
   const { world, bus } = await started();
   const router = new Router({ bus, clock: world.clock, subjects, limits: KERNEL_LIMITS, newId: () => 'm' });
   let replies = 0;
@@ -99,8 +104,8 @@ test('a host whose deletion got no reply says that its next attempt is a repetit
   };
   const remove = () =>
     world.clock.until(router.ask(id, { type: 'object.delete' }, { from: 'api' }).catch((error) => error));
-  expect(await remove()).toMatchObject({ code: 'NOT_FOUND', details: { repeated: true } });
-  expect((await remove()).details.repeated).toBeUndefined();
+  expect(await remove()).toMatchObject({ value: { kind: 'Status', status: 'Success' } });
+  expect(await remove()).toMatchObject({ code: 'NOT_FOUND' });
 });
 
 test('a leader that refuses all after a write that it cannot complete makes no conflict: it is to be asked again', async () => {

@@ -111,7 +111,7 @@ test('what does not come to its end in time is asked for again by the next holde
 });
 
 test.each(['object.create', 'object.apply'])(
-  'an %s that comes again makes nothing of what was deleted since, whoever holds the shard by then',
+  'a repeated %s gets its first reply and does not create the deleted object again, on any host',
   async (verb) => {
     const world = new KernelWorld();
     const ask = asker(world);
@@ -120,13 +120,13 @@ test.each(['object.create', 'object.apply'])(
     const first = await world.host('h1', { definitions: [counterKind()] });
     const made = await say(verb, 'm1');
     await say('object.delete', 'm2');
-    await say('object.create', 'm3');
+    const second = await say('object.create', 'm3');
     await say('object.delete', 'm4');
     await world.clock.until(first.stop());
     await world.host('h2', { definitions: [counterKind()] });
-    expect(await say(verb, 'm1')).toMatchObject({ reason: 'Conflict' });
-    expect(await say(verb, 'm3')).toMatchObject({ reason: 'Conflict' });
-    expect(await say(verb, 'm5')).toMatchObject({ kind: 'Counter' });
+    expect(await say(verb, 'm1')).toEqual(made);
+    expect(await say(verb, 'm3')).toEqual(second);
+    expect(await say('object.create', 'm5')).toMatchObject({ kind: 'Counter' });
     expect(made).toMatchObject({ kind: 'Counter' });
   },
 );

@@ -1,9 +1,11 @@
 // Follows all Services and EndpointSlices of the cluster by two watches at the door, which go on by themselves when a
 // host or NATS is away. What was known last is kept on the disk, so that an agent that starts while the cluster is away
 // still knows it. It writes nothing in the cluster and decides nothing.
+
 import { watchObjects } from '../../../../messaging/client/watching.ts';
 import { decode, encode } from '../../../../messaging/envelope.ts';
 import type { Random, World } from '../../../../messaging/ports.ts';
+import { Session } from '../../../../messaging/session.ts';
 import type { Subjects } from '../../../../messaging/subjects.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import type { EndpointSlice } from '../../../../schemas/service/endpoint-slice.ts';
@@ -113,6 +115,7 @@ export class FollowedServices implements ServiceView {
       clock,
       random: this.random,
       subjects: { ...subjects, api: subjects.fromNode(node).api },
+      session: new Session(),
       // The cluster may be away for any time.
       requestTimeoutMs: Number.POSITIVE_INFINITY,
       onRepeat: () => {},

@@ -1,0 +1,65 @@
+// One compare-and-set write, with a definite outcome where the store can tell.
+//
+// A write without an acknowledgement may be stored already, or later. It is settled only when the key has a newer
+// revision. So the same bytes are sent again, and the request is never decided a second time meanwhile.
+import { NEVER, staleRevision } from '../../../messaging/buckets.ts';
+import { asTroupeError } from '../../../messaging/envelope.ts';
+import type { Bucket, Entry } from '../../../messaging/ports.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+
+export interface Write {
+  readonly bucket: Bucket;
+  readonly key: string;
+  /** Unique to this commit, because it holds the ID of its message. */
+  readonly value: Uint8Array;
+  /** The revision to replace; 0 if the key has none. */
+  readonly base: number;
+  readonly attempts: number;
+  send(expected: number): Promise<number>;
+  /** False once this host may no longer write for the actor. */
+  isOwner(): boolean;
+}
+
+/** Returns the new revision. Errors: `TIMEOUT` if it may be stored; any other proves that it never will be. */
+export function commit(write: Write): Promise<number> {
+  return write.send(write.base || NEVER).catch((error: unknown) => {
+    if (!hasCode(error, 'UNSURE')) throw error;
+    return settle(write, error);
+  });
+}
+
+async function settle(write: Write, unsure: TroupeError): Promise<number> {
+  const { bucket, key, base } = write;
+  let last: unknown = unsure;
+  for (let attempt = 1; ; attempt += 1) {
+    const found = await findWrite(write).catch(() => 'pending' as const);
+    if (typeof found === 'number') return found;
+    if (found === 'lost') throw staleRevision(bucket.name, key, base, undefined);
+    if (found === 'unknown' || attempt >= write.attempts || !write.isOwner()) break;
+    try {
+      return await write.send(base || NEVER);
+    } catch (error) {
+      last = error;
+    }
+  }
+  const text = `"${key}" cannot be stored right now: ${asTroupeError(last).message}`;
+  throw new TroupeError('TIMEOUT', text, { cause: last });
+}
+
+/** The revision of the write; `lost` if another write replaced `base`; `pending` if none has yet. */
+async function findWrite({
+  bucket,
+  key,
+  value,
+  base,
+}: Write): Promise<number | 'lost' | 'pending' | 'unknown'> {
+  const isOurs = (entry: Entry) => entry.revision > base && Buffer.compare(entry.value, value) === 0;
+  const newest = await bucket.get(key);
+  if (!newest || newest.revision <= base) return 'pending';
+  if (isOurs(newest)) return newest.revision;
+  const history = await bucket.history(key);
+  const ours = history.find(isOurs);
+  if (ours) return ours.revision;
+  // Versions are removed oldest first, so none after `base` was missed if `base` is still there.
+  return base > 0 && (await bucket.getRevision(key, base)) ? 'lost' : 'unknown';
+}

@@ -1,0 +1,95 @@
+// Answers a second copy of a request with the reply to the first, which is rebuilt from the version that it stored.
+
+import { HEADER, statusOf } from '../../../messaging/envelope.ts';
+import { idOfKey } from '../../../messaging/identity.ts';
+import { appliedWithoutResult, asFinal } from '../../../messaging/outcome.ts';
+import { fromStatus, hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
+import type { ActorDefinition } from '../registry/definition.ts';
+import { inNewestVersion } from '../registry/versions.ts';
+import type { CurrentRequest, Outcome } from '../store/outcomes.ts';
+import { type ActorRecord, decodeRecord, decodeTombstone, presentRecord } from '../store/record.ts';
+import type { ActivationHost, ActiveActor } from './activation-host.ts';
+import { REFUSED } from './decide.ts';
+import type { Answer, Mail } from './mailbox.ts';
+
+/** A stored refusal keeps this much of its message, and its causes only if they are as short. */
+const MAX_REFUSAL_LENGTH = 1_536;
+
+interface Version {
+  readonly applied?: string;
+  readonly request?: CurrentRequest;
+  /** Undefined for a tombstone. */
+  readonly record?: ActorRecord;
+}
+
+export function storedRefusal(refusal: TroupeError): Status {
+  const status = statusOf(refusal);
+  if (JSON.stringify(status).length <= MAX_REFUSAL_LENGTH) return status;
+  const details = { troupeCode: refusal.code, ...(refusal.details.causes && { causes: [] }) };
+  return { ...status, message: status.message!.slice(0, MAX_REFUSAL_LENGTH), details };
+}
+
+export async function repeatedReply(
+  host: ActivationHost,
+  { key, definition }: ActiveActor,
+  mail: Mail,
+  { revision, isRefusal }: Outcome,
+): Promise<Answer> {
+  const event = mail.event.type === REFUSED ? { type: String(mail.event.eventType) } : mail.event;
+  const found = await versionAt(host, key, revision);
+  const { request, record } = found?.applied === mail.id ? found : ({} as Version);
+  if (isRefusal) {
+    const text = `an earlier request to "${key}" with this ID was refused`;
+    const refusal = request?.refusal ? fromStatus(request.refusal) : new TroupeError('CONFLICT', text);
+    return { ok: false, error: asFinal(refusal) };
+  }
+  if (record) {
+    const current = inNewestVersion(record, definition, key);
+    return storedReply(definition, { event }, current, revision, request);
+  }
+  if (event.type !== 'object.delete')
+    return { ok: false, error: appliedWithoutResult('its result is no longer retained') };
+  const metadata = { name: idOfKey(key).name, resourceVersion: String(revision) };
+  const value = { apiVersion: 'v1', kind: 'Status', metadata, status: 'Success' };
+  return { ok: true, value, headers: { [HEADER.result]: 'configured' } };
+}
+
+/** The reply to the message whose commit stored `record`. */
+export function storedReply(
+  definition: ActorDefinition,
+  { event }: Pick<Mail, 'event'>,
+  record: ActorRecord,
+  revision: number,
+  { result, warning }: CurrentRequest = {},
+): Answer {
+  const value =
+    definition.isHosted || event.type.startsWith('object.')
+      ? presentRecord(record, revision)
+      : (definition.answer?.(event, record, record.actor.context) ?? { accepted: true });
+  const headers = {
+    [HEADER.result]: result ?? (event.type === 'object.create' ? 'created' : 'configured'),
+    ...(warning && { [HEADER.warning]: warning }),
+  };
+  return { ok: true, value, headers };
+}
+
+/** The store keeps 64 versions of a key. The view's backlog reaches further back for a busy object. */
+async function versionAt(host: ActivationHost, key: string, revision: number): Promise<Version | undefined> {
+  const entry = await host.bucket.getRevision(key, revision);
+  if (entry?.operation === 'delete') {
+    const { applied, outcomes } = decodeTombstone(entry.value);
+    return { applied, request: outcomes?.current };
+  }
+  const record = entry ? decodeRecord(entry.value, key) : inBacklog(host, key, revision);
+  return record && { applied: record.actor.applied, request: record.actor.outcomes?.current, record };
+}
+
+function inBacklog({ view }: ActivationHost, key: string, revision: number): ActorRecord | undefined {
+  try {
+    const [change] = view.since(idOfKey(key).plural, revision - 1);
+    return change?.key === key && change.revision === revision ? change.now?.record : undefined;
+  } catch (error) {
+    if (hasCode(error, 'GONE')) return undefined;
+    throw error;
+  }
+}

@@ -1,0 +1,91 @@
+// Keeps one activation from applying a request twice: looks a request up in the table of outcomes, and enters it.
+import { HEADER } from '../../../messaging/envelope.ts';
+import { asFinal } from '../../../messaging/outcome.ts';
+import { hasCopies } from '../../../messaging/session.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { type CurrentRequest, outcomeOf, requestEntry } from '../store/outcomes.ts';
+import { Recent } from '../store/recent.ts';
+import type { ActivationHost, ActiveActor } from './activation-host.ts';
+import { type Decision, isRequest } from './decide.ts';
+import type { HeldRecord } from './held-record.ts';
+import type { Answer, Mail } from './mailbox.ts';
+import { repeatedReply, storedRefusal, storedReply } from './repeated-requests.ts';
+
+const UNSTORED_BYTES = 1024 * 1024;
+const ENTRY_BYTES = 64;
+
+/** For each host, the only copies that it answered without a commit. NATS never duplicates one, but a lab can. */
+const unstoredByHost = new WeakMap<ActivationHost, Recent<true>>();
+
+export class Requests {
+  private readonly actor: ActiveActor;
+  private readonly held: HeldRecord;
+  private readonly host: ActivationHost;
+
+  constructor(actor: ActiveActor, held: HeldRecord, host: ActivationHost) {
+    this.actor = actor;
+    this.held = held;
+    this.host = host;
+  }
+
+  /** Undefined if the request is new. Errors: those of {@link outcomeOf}. */
+  earlierReply(mail: Mail): Answer | Promise<Answer> | undefined {
+    const { identity, id } = mail;
+    const { actor, host } = this;
+    if (!identity) {
+      // Other messages carry state. Only an immediate repetition is recognised, and a later one does no harm.
+      const { now } = this.held;
+      if (now?.record.actor.applied !== id) return undefined;
+      return storedReply(actor.definition, mail, now.record, now.revision);
+    }
+    const outcome = outcomeOf(this.held.outcomes, identity, {
+      id,
+      key: actor.key,
+      nowMs: host.world.clock.now(),
+    });
+    if (outcome) return repeatedReply(host, actor, mail, outcome);
+    if (!hasCopies(identity) && unstoredByHost.get(host)?.has(id))
+      throw new TroupeError('TIMEOUT', `this request to "${actor.key}" was answered already`);
+    return undefined;
+  }
+
+  /** What the commit of a decision stores about its message; undefined if that is no request. */
+  entryFor(mail: Mail, { headers }: Pick<Decision, 'headers'>): CurrentRequest | undefined {
+    if (!isRequest(mail, this.actor.definition)) return undefined;
+    const reply = { result: headers?.[HEADER.result], warning: headers?.[HEADER.warning] };
+    return Object.assign(requestEntry(mail.identity, mail.id, this.host.world.clock.now()), reply);
+  }
+
+  /** Returns the refusal to answer with. Errors: those of a commit. */
+  async refused(mail: Mail, refusal: TroupeError): Promise<TroupeError> {
+    const isStored = await this.close(mail, () => ({
+      ...this.entryFor(mail, {}),
+      refusal: storedRefusal(refusal),
+    }));
+    return isStored ? asFinal(refusal) : refusal;
+  }
+
+  /** For a request that succeeded without changing anything. Errors: those of a commit. */
+  async unchanged(mail: Mail, decision: Decision): Promise<void> {
+    await this.close(mail, () => this.entryFor(mail, decision));
+  }
+
+  /** Commits the outcome alone, if the request has other copies. The object and its resourceVersion stay. */
+  private async close(mail: Mail, entry: () => CurrentRequest | undefined): Promise<boolean> {
+    const { held, host } = this;
+    if (!hasCopies(mail.identity)) {
+      const unstored = unstoredByHost.get(host) ?? new Recent<true>(UNSTORED_BYTES);
+      unstoredByHost.set(host, unstored);
+      unstored.set(mail.id, true, mail.id.length + ENTRY_BYTES);
+      return false;
+    }
+    const request = { ...entry(), isOutcomeOnly: true } as const;
+    const before = held.now?.record;
+    const actor = before && { ...before.actor, applied: mail.id, user: undefined, traceparent: undefined };
+    const record = before && held.versioned({ object: before.object, actor: actor! });
+    const revision = await (record ? held.store(record, request) : held.remove(mail.id, undefined, request));
+    held.follow(record, revision);
+    host.committed(this.actor, record, revision);
+    return true;
+  }
+}

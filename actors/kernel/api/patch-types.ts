@@ -1,0 +1,27 @@
+// Turns a patch of any type into a merge patch. It runs in the actor's turn, so the object cannot change meanwhile.
+import { TroupeError } from '../../../schemas/errors.ts';
+import { kindOf } from '../../../schemas/kinds.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { difference } from '../../../schemas/patch/difference.ts';
+import { PATCH_MEDIA_TYPES, patched } from '../../../schemas/patch/patched.ts';
+import { isPlainObject } from '../../../schemas/shape.ts';
+import { present } from '../store/record.ts';
+import type { VerbContext } from './verb-context.ts';
+import type { VerbRequest } from './verb-request.ts';
+
+/** The object must exist. Errors: `BAD_REQUEST`, `INVALID`, `UNSUPPORTED_MEDIA`. */
+export function asMergePatch(
+  { body, options }: VerbRequest,
+  { current, definition }: VerbContext,
+): Partial<KubeObject> {
+  const type = options.patchType || 'merge';
+  if (type === 'merge') {
+    if (isPlainObject(body)) return body;
+    throw new TroupeError('BAD_REQUEST', 'a patch must be an object (JSON merge patch, RFC 7386)');
+  }
+  if (type === 'strategic' && definition.kind.resource && !kindOf(definition.kind))
+    throw new TroupeError('UNSUPPORTED_MEDIA', 'custom resources do not support strategic merge patches');
+  const { object, revision, actor } = current!;
+  const before = present(object, actor?.objectRevision ?? revision);
+  return difference({ ...before }, { ...patched(before, body, PATCH_MEDIA_TYPES[type]) });
+}

@@ -1,0 +1,24 @@
+// The API refuses some writes before they reach their actor. If such a request has other copies, one of them may have
+// passed earlier or may pass later, so only the actor can make the refusal final.
+import { statusOf } from '../../../messaging/envelope.ts';
+import type { ActorId } from '../../../messaging/identity.ts';
+import { isFinal, isRefusal } from '../../../messaging/outcome.ts';
+import { hasCopies } from '../../../messaging/session.ts';
+import { REFUSED } from '../activation/decide.ts';
+import type { Done } from '../sharding/asking.ts';
+import type { Router, Sender } from '../sharding/router.ts';
+
+/** Resolves to the reply of an earlier copy that was applied. Otherwise it throws the refusal, or `TIMEOUT`. */
+export async function settleRefusal(
+  router: Router,
+  target: ActorId,
+  eventType: string,
+  { id, identity, withinMs }: Pick<Sender, 'id' | 'identity' | 'withinMs'>,
+  error: unknown,
+): Promise<Done> {
+  if (!hasCopies(identity) || !isRefusal(error) || isFinal(error)) throw error;
+  const event = { type: REFUSED, eventType, status: statusOf(error) };
+  return router.ask(target, event, { from: 'api', id, identity, withinMs }).catch((answer: unknown) => {
+    throw isRefusal(answer) && !isFinal(answer) ? error : answer;
+  });
+}

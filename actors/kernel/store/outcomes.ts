@@ -1,0 +1,174 @@
+// The table in a record that tells what became of recent requests, so that a second copy is not applied. Pure.
+//
+// It maps each request to the revision that stored its outcome; that version of the record holds the reply. A request
+// is known by its session and number, or by the caller's own key. A tombstone passes the table to the next object.
+//
+// A session keeps only the numbers that its sender still waits for. Dropping a whole session raises `forgotten`, and a
+// request that was first sent before that revision is refused. So sessions are safe whatever the clocks say. Keys have
+// no such stamp: they are kept for a fixed time, and a full table refuses new ones.
+import { staleStamp } from '../../../messaging/outcome.ts';
+import type { Identity, Stamp } from '../../../messaging/session.ts';
+import { sha256 } from '../../../messaging/system/digest.ts';
+import { type Status, TroupeError } from '../../../schemas/errors.ts';
+
+/** How long a caller's key, or an idle session, is remembered. Tombstones are kept for longer. */
+export const OUTCOME_WINDOW_MS = 120_000;
+/** This many keys fit in a tombstone. With all these limits, a table stays below 200 KiB. */
+export const MAX_KEYS = 2_000;
+const MAX_NUMBERS = 4_096;
+const MAX_SESSIONS = 512;
+/** Keys that expire within one such period share a list. */
+const KEY_PERIOD_MS = 10_000;
+
+interface SessionEntry {
+  readonly until: number;
+  readonly floor: number;
+  /** Pairs of a number and its revision, oldest revision first. The revision of a refusal is negative. */
+  readonly done: readonly (readonly [sequence: number, revision: number])[];
+}
+
+/** The request of this very commit. Its revision is not known yet, so the next commit enters it in the table. */
+export interface CurrentRequest {
+  /** The session, the number and the floor. */
+  readonly stamp?: readonly [session: string, sequence: number, floor: number];
+  /** The digest of the caller's key. */
+  readonly key?: string;
+  readonly until?: number;
+  /** The headers of a successful reply. */
+  readonly result?: string;
+  readonly warning?: string;
+  readonly refusal?: Status;
+  /** The commit stores only this outcome. */
+  readonly isOutcomeOnly?: true;
+}
+
+export interface Outcomes {
+  readonly sessions?: Readonly<Record<string, SessionEntry>>;
+  /** By time of expiry: ` digest:revision` for each key. */
+  readonly keys?: Readonly<Record<string, string>>;
+  /** The newest revision of a session that was dropped. */
+  readonly forgotten?: number;
+  readonly current?: CurrentRequest;
+}
+
+export interface Outcome {
+  readonly revision: number;
+  readonly isRefusal: boolean;
+}
+
+/** Identifies a request in {@link CurrentRequest}. */
+export function requestEntry(identity: Identity | undefined, id: string, nowMs: number): CurrentRequest {
+  if (identity === undefined) return {};
+  const until = nowMs + OUTCOME_WINDOW_MS;
+  if (identity === 'key')
+    return { key: digestOf(id), until: Math.ceil(until / KEY_PERIOD_MS) * KEY_PERIOD_MS };
+  return { stamp: [identity.session, identity.sequence, identity.floor], until };
+}
+
+/** The table of the version at `revision`, with that version's own request entered. */
+export function committed(stored: Outcomes | undefined, revision: number): Outcomes | undefined {
+  // A restored backup has new, lower revisions.
+  const isRestored = (stored?.forgotten ?? 0) > revision;
+  if (!stored?.current && !isRestored) return stored;
+  const { current: { stamp, key, until = 0, refusal } = {}, sessions, keys } = stored!;
+  const forgotten = isRestored ? revision : stored!.forgotten;
+  const value = refusal ? -revision : revision;
+  if (key)
+    return { sessions, keys: { ...keys, [until]: `${keys?.[until] ?? ''} ${key}:${value}` }, forgotten };
+  if (!stamp) return sessions || keys || forgotten ? { sessions, keys, forgotten } : undefined;
+  const [session, sequence] = stamp;
+  const before = sessionIn(stored, session);
+  const floor = Math.max(stamp[2], before?.floor ?? 0);
+  const done = (before?.done ?? []).filter(([number]) => number >= floor);
+  done.push([sequence, value]);
+  return { sessions: { ...sessions, [session]: { until, floor, done } }, keys, forgotten };
+}
+
+/** The table without what has expired. `maxSessions` drops the least recent sessions too. */
+export function pruned(
+  table: Outcomes | undefined,
+  nowMs: number,
+  maxSessions = MAX_SESSIONS,
+): Outcomes | undefined {
+  if (!table?.sessions && !table?.keys) return table;
+  const sessions = Object.entries(table.sessions ?? {});
+  const keys = Object.entries(table.keys ?? {});
+  const liveKeys = keys.filter(([until]) => Number(until) > nowMs);
+  let live = sessions.filter(([, { until }]) => until > nowMs);
+  if (live.length > maxSessions)
+    live = live.sort(([, a], [, b]) => newest(b) - newest(a)).slice(0, maxSessions);
+  if (live.length === sessions.length && liveKeys.length === keys.length) return table;
+  const kept = new Set(live);
+  const dropped = sessions.filter((entry) => !kept.has(entry)).map(([, entry]) => newest(entry));
+  return {
+    sessions: live.length > 0 ? Object.fromEntries(live) : undefined,
+    keys: liveKeys.length > 0 ? Object.fromEntries(liveKeys) : undefined,
+    forgotten: Math.max(table.forgotten ?? 0, ...dropped) || undefined,
+  };
+}
+
+/**
+ * The stored outcome of a request, or undefined if it is new and there is room for it.
+ * Errors: `TOO_MANY_REQUESTS`; `GONE` or `TIMEOUT` if the table no longer tells.
+ */
+export function outcomeOf(
+  table: Outcomes | undefined,
+  identity: Identity,
+  { id, key, nowMs }: { readonly id: string; readonly key: string; readonly nowMs: number },
+): Outcome | undefined {
+  const value = identity === 'key' ? findKey(table, id, key, nowMs) : findStamp(table, identity, key);
+  return value === undefined ? undefined : { revision: Math.abs(value), isRefusal: value < 0 };
+}
+
+/** The table of a record from before there were tables, which lists the IDs of its last requests. */
+export function fromRequestIds(ids: readonly string[], revision: number, storedAtMs: number): Outcomes {
+  const { until } = requestEntry('key', '', storedAtMs);
+  return { keys: { [until!]: ids.map((id) => ` ${digestOf(id)}:${revision}`).join('') } };
+}
+
+function findStamp(table: Outcomes | undefined, stamp: Stamp, key: string): number | undefined {
+  const { floor = 0, done = [] } = sessionIn(table, stamp.session) ?? {};
+  const found = done.find(([sequence]) => sequence === stamp.sequence);
+  if (found) return found[1];
+  if (stamp.sequence < floor)
+    throw new TroupeError('TIMEOUT', `the sender of this request to "${key}" no longer waits for it`);
+  if (stamp.since < (table?.forgotten ?? 0)) throw staleStamp(key, table!.forgotten!);
+  // The oldest request in flight must pass, since its reply raises the floor.
+  if (stamp.sequence === stamp.floor) return undefined;
+  let count = -done.filter(([sequence]) => sequence < stamp.floor).length;
+  for (const entry of Object.values(table?.sessions ?? {})) count += entry.done.length;
+  if (count >= MAX_NUMBERS) throw tableFull(`"${key}" has ${count} requests in flight`);
+  return undefined;
+}
+
+function findKey(table: Outcomes | undefined, id: string, key: string, nowMs: number): number | undefined {
+  const prefix = ` ${digestOf(id)}:`;
+  let count = 0;
+  for (const [until, list] of Object.entries(table?.keys ?? {})) {
+    if (Number(until) <= nowMs) continue;
+    const at = list.indexOf(prefix);
+    if (at >= 0) return Number.parseInt(list.slice(at + prefix.length, at + prefix.length + 17), 10);
+    for (let next = list.indexOf(' '); next >= 0; next = list.indexOf(' ', next + 1)) count += 1;
+  }
+  if (count < MAX_KEYS) return undefined;
+  throw tableFull(`"${key}" remembers ${count} request IDs from the last ${OUTCOME_WINDOW_MS / 1_000} s`);
+}
+
+function tableFull(text: string): TroupeError {
+  return new TroupeError('TOO_MANY_REQUESTS', `${text}; try again later`, {
+    details: { retryAfterSeconds: 1 },
+  });
+}
+
+function sessionIn(table: Outcomes | undefined, session: string): SessionEntry | undefined {
+  return table?.sessions && Object.hasOwn(table.sessions, session) ? table.sessions[session] : undefined;
+}
+
+function newest({ done }: SessionEntry): number {
+  return Math.abs(done.at(-1)![1]);
+}
+
+/** 72 bits. */
+function digestOf(id: string): string {
+  return Buffer.from(sha256(id).slice(0, 18), 'hex').toString('base64url');
+}

@@ -1,0 +1,95 @@
+// Accounts for the copies of one write. A reply describes only its own copy, unless the actor has stored the outcome.
+// So a refusal reaches the caller only if it is final, or if every other copy is known not to have been applied.
+import { hasCode, TroupeError } from '../../schemas/errors.ts';
+import { answerOf, asTroupeError, HEADER } from '../envelope.ts';
+import {
+  isFinal,
+  isNotApplied,
+  isRefusal,
+  staleStampRevision,
+  unknownOutcome,
+  wasApplied,
+  withoutFinal,
+} from '../outcome.ts';
+import type { Bus, Headers, Message } from '../ports.ts';
+import { type Session, stampHeader, type Ticket } from '../session.ts';
+
+export class WriteCopies {
+  /** Set when more copies cannot lead to a definite outcome. */
+  isUnresolvable = false;
+  private readonly session: Session;
+  /** Undefined if the caller's own ID identifies the write. */
+  private readonly ticket: Ticket | undefined;
+  private since: number;
+  /** Copies that have been applied, or may yet be. */
+  private open = 0;
+
+  constructor(session: Session, ticket: Ticket | undefined) {
+    this.session = session;
+    this.ticket = ticket;
+    this.since = session.revision;
+  }
+
+  /** Sends one copy. Resolves to its reply if that holds for the whole request, and rejects otherwise. */
+  async send(
+    bus: Bus,
+    subject: string,
+    data: Uint8Array,
+    headers: Headers,
+    timeoutMs: number,
+  ): Promise<Message> {
+    const isRetry = this.open > 0;
+    const stamp = this.ticket && { [HEADER.session]: stampHeader(this.ticket.stamp(this.since, isRetry)) };
+    this.open += 1;
+    let reply: Message;
+    try {
+      reply = await bus.request(subject, data, { timeoutMs, headers: Object.assign({}, headers, stamp) });
+    } catch (error) {
+      if (isNotApplied(asTroupeError(error))) this.open -= 1;
+      throw error;
+    }
+    const error = errorIn(reply);
+    if (error) return this.judge(reply, error, isRetry);
+    // A first copy that changed nothing is not stored, so a second one could still change the object.
+    const isStored = isRetry || !this.ticket || (reply.headers[HEADER.result] ?? 'unchanged') !== 'unchanged';
+    if (isStored || this.open === 1) return reply;
+    this.open -= 1;
+    throw new TroupeError('TIMEOUT', `${subject}: a copy of the request has not been answered`);
+  }
+
+  /** The error for the caller. */
+  conclude(error: unknown): unknown {
+    if (!(error instanceof TroupeError)) return error;
+    if (isFinal(error)) return withoutFinal(error);
+    return this.open > 0 && isNotApplied(error) ? unknownOutcome(error) : error;
+  }
+
+  end(): void {
+    this.ticket?.end();
+  }
+
+  private judge(reply: Message, error: TroupeError, isRetry: boolean): Message {
+    if (isFinal(error) || wasApplied(error)) return reply;
+    if (!isNotApplied(error)) return reply;
+    this.open -= 1;
+    const revision = staleStampRevision(error);
+    if (revision !== undefined) this.session.revision = Math.max(this.session.revision, revision);
+    if (this.open === 0) {
+      this.since = this.session.revision;
+      return reply;
+    }
+    const isVerdict = isRefusal(error) || revision !== undefined || hasCode(error, 'NO_HOST');
+    if (isVerdict && (isRetry || !this.ticket)) this.isUnresolvable = true;
+    throw isVerdict ? unknownOutcome(error) : error;
+  }
+}
+
+function errorIn(reply: Message): TroupeError | undefined {
+  if (reply.headers[HEADER.serviceErrorCode] === undefined) return undefined;
+  try {
+    answerOf(reply);
+    return undefined;
+  } catch (error) {
+    return asTroupeError(error);
+  }
+}

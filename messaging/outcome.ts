@@ -1,0 +1,62 @@
+// What an error says about a write. See docs/guarantees.md for the contract that senders and hosts keep with these.
+import { ERRORS, type ErrorDetails, hasCode, TroupeError } from '../schemas/errors.ts';
+
+/** True for a verdict on the request, as opposed to overload, an outage or an unknown outcome. */
+export function isRefusal(error: unknown): error is TroupeError {
+  if (!(error instanceof TroupeError) || staleStampRevision(error) !== undefined) return false;
+  // With causes it is a verdict, such as that of a disruption budget.
+  if (error.code === 'TOO_MANY_REQUESTS') return error.details.causes !== undefined;
+  return ERRORS[error.code].http < 500;
+}
+
+/** True if the error proves that the copy which it answers was not applied. */
+export function isNotApplied(error: TroupeError): boolean {
+  const { http } = ERRORS[error.code];
+  return http < 500 || http === 503;
+}
+
+/** Marks a refusal that is stored, so that no other copy of the request can be applied. */
+export function asFinal(refusal: TroupeError): TroupeError {
+  return withDetails(refusal, { ...refusal.details, final: true });
+}
+
+export function isFinal(error: unknown): boolean {
+  return error instanceof TroupeError && error.details.final === true;
+}
+
+/** The refusal as the caller sees it. */
+export function withoutFinal(refusal: TroupeError): TroupeError {
+  const { final: _final, ...details } = refusal.details;
+  return withDetails(refusal, details);
+}
+
+/** For an error that is true of one copy, while another copy may be applied. */
+export function unknownOutcome(error: TroupeError): TroupeError {
+  if (error.code === 'TIMEOUT') return error;
+  return new TroupeError('TIMEOUT', `the request may have been applied; a retry got: ${error.message}`, {
+    cause: error,
+  });
+}
+
+export function appliedWithoutResult(why: string): TroupeError {
+  return new TroupeError('TIMEOUT', `the request was applied, but ${why}`, { details: { applied: true } });
+}
+
+export function wasApplied(error: unknown): boolean {
+  return hasCode(error, 'TIMEOUT') && error.details.applied === true;
+}
+
+/** The actor may have forgotten this request. A sender with no other copy in flight stamps it with `revision`. */
+export function staleStamp(key: string, revision: number): TroupeError {
+  const text = `"${key}" no longer remembers requests from before revision ${revision}`;
+  return new TroupeError('GONE', text, { details: { stampRevision: revision } });
+}
+
+export function staleStampRevision(error: unknown): number | undefined {
+  const revision = hasCode(error, 'GONE') ? error.details.stampRevision : undefined;
+  return typeof revision === 'number' ? revision : undefined;
+}
+
+function withDetails({ code, message, cause }: TroupeError, details: ErrorDetails): TroupeError {
+  return new TroupeError(code, message, { details, cause });
+}

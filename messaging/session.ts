@@ -1,0 +1,82 @@
+// A sender numbers its writes, so that it can send one again without having it applied twice. Each copy carries a
+// stamp in the header `Troupe-Session`, and the actor stores what became of each number (kernel/store/outcomes.ts).
+import { TroupeError } from '../schemas/errors.ts';
+import { sha256 } from './system/digest.ts';
+
+export interface Stamp {
+  readonly session: string;
+  readonly sequence: number;
+  /** The sender no longer waits for any request to this object with a lower number. */
+  readonly floor: number;
+  /** A revision that the store had reached before the first copy was sent. */
+  readonly since: number;
+  /** Another copy may still be on its way, or may have been applied. */
+  readonly isRetry: boolean;
+}
+
+/** How the copies of a request are recognised: by a stamp, or by the caller's own `Troupe-Id`. */
+export type Identity = Stamp | 'key';
+
+/** One numbered request. */
+export interface Ticket {
+  stamp(since: number, isRetry: boolean): Stamp;
+  /** The sender has its reply, or has given up. */
+  end(): void;
+}
+
+const STAMP = /^([\w-]{1,32}) (\d{1,15}) (\d{1,15}) (\d{1,15})( retry)?$/;
+
+export class Session {
+  /** The newest revision that this sender has seen. */
+  revision = 0;
+  private name: string | undefined;
+  private sequence = 0;
+  /** The numbers in flight by object name, in ascending order. */
+  private readonly inFlight = new Map<string, Set<number>>();
+
+  /** `id` is unique to the request, and the first one names the session. `object` is '' if its name is generated. */
+  begin(object: string, id: string): Ticket {
+    this.name ??= sha256(id).slice(0, 14);
+    this.sequence += 1;
+    const { name: session, sequence, inFlight } = this;
+    const numbers = inFlight.get(object) ?? new Set();
+    inFlight.set(object, numbers.add(sequence));
+    return {
+      stamp: (since, isRetry) => {
+        const floor = Math.min(lowest(numbers), lowest(inFlight.get('')));
+        return { session, sequence, floor, since, isRetry };
+      },
+      end: () => {
+        if (numbers.delete(sequence) && numbers.size === 0) inFlight.delete(object);
+      },
+    };
+  }
+}
+
+function lowest(numbers: ReadonlySet<number> | undefined): number {
+  return numbers?.values().next().value ?? Number.POSITIVE_INFINITY;
+}
+
+export function stampHeader({ session, sequence, floor, since, isRetry }: Stamp): string {
+  return `${session} ${sequence} ${floor} ${since}${isRetry ? ' retry' : ''}`;
+}
+
+/** Errors: `BAD_REQUEST`. */
+export function parseStamp(text: string): Stamp {
+  const [, session, sequence, floor, since, retry] = STAMP.exec(text) ?? [];
+  if (session === undefined || Number(floor) > Number(sequence)) {
+    throw new TroupeError('BAD_REQUEST', 'header Troupe-Session must be "SESSION SEQUENCE FLOOR REVISION"');
+  }
+  return {
+    session,
+    sequence: Number(sequence),
+    floor: Number(floor),
+    since: Number(since),
+    isRetry: !!retry,
+  };
+}
+
+/** True if the request can have other copies, so that even a refusal must be stored to be final. */
+export function hasCopies(identity: Identity | undefined): boolean {
+  return identity === 'key' || identity?.isRetry === true;
+}

@@ -1,0 +1,329 @@
+// One request, one outcome: copies of a write that are lost, late or repeated, on hosts that crash.
+import * as t from 'io-ts';
+import { assign, createMachine } from 'xstate';
+import { MAX_KEYS, OUTCOME_WINDOW_MS } from '../../../actors/kernel/store/outcomes.ts';
+import { defineKind, startCluster } from '../../../index.ts';
+import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
+import type { Message } from '../../../messaging/ports.ts';
+import { KernelWorld } from '../../support/kernel-world.ts';
+
+const map = (name: string, data: object = {}, namespace = 'default') =>
+  ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, namespace }, data }) as any;
+const times = <T>(count: number, work: (n: number) => Promise<T>) =>
+  Promise.all(Array.from({ length: count }, (_, n) => work(n)));
+const codeOf = (request: Promise<unknown>) =>
+  request.then(
+    () => 'ok',
+    (error) => error.code,
+  );
+
+async function started() {
+  const world = new KernelWorld();
+  const host = await world.host('h1');
+  const [client, other] = [world.client(), world.client('other')];
+  const run = <T>(work: Promise<T>) => world.clock.until(work);
+  /** Holds back the client's first copy of each write; `release` delivers them and returns the replies. */
+  const holdFirstCopies = () => {
+    const held = new Map<string, Message>();
+    world.network.faults = {
+      onMessage: (from, _to, subject, message) => {
+        const id = message?.headers[HEADER.id] ?? '';
+        if (from !== 'client' || !message?.headers[HEADER.session] || held.has(id)) return 'deliver';
+        held.set(id, { ...message, subject });
+        return 'drop';
+      },
+    };
+    return () => {
+      world.network.faults = {};
+      const late = world.network.bus('late');
+      const send = ({ subject, data, headers }: Message) =>
+        late
+          .request(subject, data, { timeoutMs: 30_000, headers })
+          .then((reply) => decode(reply.data) as any);
+      return run(Promise.all([...held.values()].map(send)));
+    };
+  };
+  const dropReplies = (count: number) => {
+    let left = count;
+    world.network.faults = { onMessage: (_from, to) => (to === 'client' && left-- > 0 ? 'drop' : 'deliver') };
+  };
+  /** A new host knows only what is stored. */
+  const replaceHost = async () => {
+    await run(host.stop());
+    await world.host('h2');
+  };
+  return { world, client, other, run, holdFirstCopies, dropReplies, replaceHost };
+}
+
+describe('a late copy', () => {
+  test('of a deletion does not delete the next object of that name', async () => {
+    const { client, other, run, holdFirstCopies, replaceHost } = await started();
+    await run(times(200, (n) => other.create(map(`m${n}`))));
+    const release = holdFirstCopies();
+    await run(times(200, (n) => client.delete('configmaps', `m${n}`)));
+    await run(times(200, (n) => other.create(map(`m${n}`, { new: 'yes' }))));
+    await replaceHost();
+    await release();
+    const { items } = await run(other.list('configmaps', { namespace: 'default' }));
+    expect(items.filter((one: any) => one.data?.new)).toHaveLength(200);
+  });
+
+  test('of a creation does not create the deleted object again', async () => {
+    const { client, other, run, holdFirstCopies } = await started();
+    const release = holdFirstCopies();
+    const created = await run(client.create(map('m')));
+    await run(other.delete('configmaps', 'm'));
+    expect(await release()).toEqual([created]);
+    expect(await run(codeOf(other.get('configmaps', 'm')))).toBe('NOT_FOUND');
+  });
+
+  test.each([
+    ['a failed test', 'INVALID', { state: 'a' }, [{ op: 'test', path: '/data/state', value: 'b' }]],
+    ['a missing object', 'NOT_FOUND', undefined, []],
+  ])('of a request refused for %s is not applied once it would pass', async (_why, code, data, tests) => {
+    const { client, other, run, holdFirstCopies, replaceHost } = await started();
+    if (data) await run(other.apply(map('m', data)));
+    const release = holdFirstCopies();
+    const patch = [...tests, { op: 'add', path: '/data/refused', value: 'applied' }];
+    expect(await run(codeOf(client.patch('configmaps', 'm', patch, { patchType: 'json' })))).toBe(code);
+    await run(other.apply(map('m', { state: 'b' })));
+    await replaceHost();
+    expect(await release()).toMatchObject([{ details: { troupeCode: code } }]);
+    expect(((await run(other.get('configmaps', 'm'))) as any).data).toEqual({ state: 'b' });
+    const { changes } = await run(other.history('configmaps', 'm'));
+    expect(changes.map(({ type }) => type)).toEqual(data ? ['ADDED', 'MODIFIED'] : ['ADDED']);
+  });
+
+  test('of a creation refused for a missing namespace is not applied once that exists', async () => {
+    const { client, other, run, holdFirstCopies } = await started();
+    const release = holdFirstCopies();
+    expect(await run(codeOf(client.create(map('m', {}, 'later'))))).toBe('NOT_FOUND');
+    await run(other.create({ apiVersion: 'v1', kind: 'Namespace', metadata: { name: 'later' } }));
+    await release();
+    expect(await run(codeOf(other.get('configmaps', 'later/m')))).toBe('NOT_FOUND');
+  });
+
+  test('of a patch that changed nothing does not undo a later write', async () => {
+    const { client, other, run, holdFirstCopies } = await started();
+    const created = await run(other.create(map('m', { v: '1' })));
+    const release = holdFirstCopies();
+    expect(await run(client.patch('configmaps', 'm', { data: { v: '1' } }))).toEqual(created);
+    await run(other.patch('configmaps', 'm', { data: { v: '2' } }));
+    await release();
+    expect(await run(other.get('configmaps', 'm'))).toMatchObject({ data: { v: '2' } });
+  });
+
+  test('of a scale or an eviction does not reach what came after it', async () => {
+    const { world, client, other, run, holdFirstCopies } = await started();
+    const containers = [{ name: 'c', image: 'i' }];
+    const template = { metadata: { labels: { a: 'b' } }, spec: { containers } };
+    const spec = { replicas: 0, selector: { matchLabels: { a: 'b' } }, template };
+    const pod = { apiVersion: 'v1', kind: 'Pod', metadata: { name: 'p' }, spec: { containers } };
+    await run(
+      other.apply([pod, { apiVersion: 'apps/v1', kind: 'ReplicaSet', metadata: { name: 'r' }, spec }]),
+    );
+    const release = holdFirstCopies();
+    await run(Promise.all([client.scale('replicasets', 'r', 0), client.evict('p')]));
+    await world.clock.advance(1_000);
+    await run(Promise.all([other.scale('replicasets', 'r', 1), other.create(pod)]));
+    await release();
+    expect((await run(other.scale('replicasets', 'r'))).spec).toEqual({ replicas: 1 });
+    expect((await run(other.get('pods', 'p'))).metadata.deletionTimestamp).toBeUndefined();
+  });
+
+  test('is refused after its session has been forgotten, while a new client is served', async () => {
+    const { world, client, other, run, holdFirstCopies } = await started();
+    await run(other.create(map('m')));
+    const release = holdFirstCopies();
+    await run(client.patch('configmaps', 'm', { data: { v: 'old' } }));
+    await world.clock.advance(2 * OUTCOME_WINDOW_MS);
+    await run(other.patch('configmaps', 'm', { data: { v: 'new' } }));
+    expect(await release()).toMatchObject([{ code: 410 }]);
+    const patched = await run(world.client('new').patch('configmaps', 'm', { data: { w: '1' } }));
+    expect(patched).toMatchObject({ data: { v: 'new', w: '1' } });
+  });
+});
+
+describe('a lost reply', () => {
+  test('is replaced by the result of that request, not by the newest version', async () => {
+    const { client, run, dropReplies } = await started();
+    await run(client.create(map('m')));
+    dropReplies(100);
+    const replies = await run(times(200, (n) => client.patch('configmaps', 'm', { data: { by: `${n}` } })));
+    expect(replies.map((one: any) => Number(one.data.by))).toEqual([...replies.keys()]);
+    expect(new Set(replies.map(({ metadata }) => metadata.resourceVersion)).size).toBe(200);
+  });
+
+  test('leads to TIMEOUT, not UNAVAILABLE, when no host is left', async () => {
+    const world = new KernelWorld();
+    const host = await world.host('h1');
+    world.network.faults = { onMessage: (_from, to) => (to === 'client' ? 'drop' : 'deliver') };
+    const created = codeOf(world.client().create(map('m')));
+    await world.clock.advance(100);
+    await world.clock.until(host.stop());
+    world.network.faults = {};
+    expect(await world.clock.until(created)).toBe('TIMEOUT');
+  });
+
+  test('to the write of an Event leads to TIMEOUT, since Events are sent once', async () => {
+    const { client, run, dropReplies } = await started();
+    dropReplies(1);
+    const event = {
+      apiVersion: 'v1',
+      kind: 'Event',
+      metadata: { name: 'e' },
+      involvedObject: { namespace: 'default' },
+    };
+    expect(await run(codeOf(client.create(event)))).toBe('TIMEOUT');
+    expect(await run(codeOf(client.get('events', 'e')))).toBe('ok');
+  });
+});
+
+test('a write that is stored after its timeout is acknowledged, not decided again', async () => {
+  const { world, client, run } = await started();
+  await run(client.create(map('m', { v: 'a' })));
+  let writes = 0;
+  world.network.faults = {
+    onWrite: (_client, _bucket, key) =>
+      key.startsWith('configmaps')
+        ? { delayMs: writes++ === 0 ? world.network.writeTimeoutMs + 100 : 500 }
+        : 'ok',
+  };
+  const patch = [
+    { op: 'test', path: '/data/v', value: 'a' },
+    { op: 'replace', path: '/data/v', value: 'b' },
+  ];
+  expect(await run(client.patch('configmaps', 'm', patch, { patchType: 'json' }))).toMatchObject({
+    data: { v: 'b' },
+  });
+  expect((await run(client.history('configmaps', 'm'))).changes).toHaveLength(2);
+});
+
+test('200 concurrent JSON and strategic patches each take one request', async () => {
+  const { world, client, run } = await started();
+  await run(client.create(map('m', { first: 'x' })));
+  let requests = 0;
+  world.network.faults = {
+    onMessage: (from) => {
+      if (from === 'client') requests += 1;
+      return 'deliver';
+    },
+  };
+  const patch = (n: number) =>
+    n % 2
+      ? client.patch('configmaps', 'm', [{ op: 'add', path: `/data/k${n}`, value: 'x' }], {
+          patchType: 'json',
+        })
+      : client.patch('configmaps', 'm', { data: { [`k${n}`]: 'x' } }, { patchType: 'strategic' });
+  await run(times(200, patch));
+  expect(requests).toBe(200);
+  expect(Object.keys(((await run(client.get('configmaps', 'm'))) as any).data)).toHaveLength(201);
+});
+
+test('a record holds one entry for a client, and drops it when the client is idle', async () => {
+  const { world, client, other, run } = await started();
+  await run(client.create(map('m')));
+  await run(times(200, (n) => client.patch('configmaps', 'm', { data: { by: `${n}` } })));
+  const table = async (writer: typeof client) => {
+    for (const by of ['a', 'b']) await run(writer.patch('configmaps', 'm', { data: { by } }));
+    const bucket = await world.network.store('reader').bucket('troupe_spec');
+    const { sessions } = (decode((await run(bucket.get('configmaps.default.m')))!.value) as any).actor
+      .outcomes;
+    return Object.values(sessions).map(({ done }: any) => done.length);
+  };
+  expect(await table(client)).toEqual([1]);
+  await world.clock.advance(OUTCOME_WINDOW_MS + 1);
+  expect(await table(other)).toEqual([1]);
+});
+
+describe("a caller's own request ID", () => {
+  test('returns the first outcome to another client for two minutes, also after a deletion', async () => {
+    const { world, client, other, run, replaceHost } = await started();
+    const created = await run(client.create(map('m'), { requestId: 'create-1' }));
+    await run(
+      times(200, (n) => client.patch('configmaps', 'm', { data: { n: `${n}` } }, { requestId: `p${n}` })),
+    );
+    await run(client.delete('configmaps', 'm'));
+    await world.clock.advance(OUTCOME_WINDOW_MS - 1_000);
+    expect(await run(other.create(map('m'), { requestId: 'create-1' }))).toEqual(created);
+    await replaceHost();
+    await expect(run(other.create(map('m'), { requestId: 'create-1' }))).rejects.toMatchObject({
+      code: 'TIMEOUT',
+      details: { applied: true },
+    });
+    await world.clock.advance(12_000);
+    const again = await run(other.create(map('m'), { requestId: 'create-1' }));
+    expect(again.metadata.uid).not.toBe(created.metadata.uid);
+  });
+
+  test('is not used up by a dry run, and is refused when it is no plain text', async () => {
+    const { client, run } = await started();
+    await run(client.create(map('m'), { requestId: 'k', dryRun: true }));
+    expect((await run(client.create(map('m'), { requestId: 'k' }))).metadata.resourceVersion).toMatch(
+      /^\d+$/,
+    );
+    expect(await run(codeOf(client.create(map('n'), { requestId: 'a\r\nb' })))).toBe('BAD_REQUEST');
+  });
+
+  test('gets 429 from a full table, which evicts nothing and does not block a deletion', async () => {
+    const { world, client, run } = await started();
+    await run(client.create(map('m')));
+    const bus = world.network.bus('raw');
+    const patch = async (n: number) => {
+      const options = { timeoutMs: 5_000, headers: { [HEADER.id]: `id-${n}` } };
+      const subject = 'troupe.spec.api.patch.configmaps.default.m';
+      return decode((await run(bus.request(subject, encode({ data: { n: `${n}` } }), options))).data) as any;
+    };
+    for (let n = 0; n < MAX_KEYS; n += 1) await patch(n);
+    expect(await patch(MAX_KEYS)).toMatchObject({ code: 429 });
+    await run(client.delete('configmaps', 'm'));
+    await run(client.create(map('m', { n: 'new' })));
+    await patch(0);
+    expect(await run(client.get('configmaps', 'm'))).toMatchObject({ data: { n: 'new' } });
+  });
+
+  test('is recognised in a record of the previous release', async () => {
+    const { world, client, run } = await started();
+    await run(client.create(map('m', { v: '1' })));
+    const bucket = await world.network.store('old').bucket('troupe_spec');
+    const { key, value, revision } = (await run(bucket.get('configmaps.default.m')))!;
+    const { object, actor } = decode(value) as any;
+    const old = { object, actor: { ...actor, outcomes: undefined, applied: 'k', requests: ['j', 'k'] } };
+    await run(bucket.update(key, encode(old), revision));
+    await world.clock.advance(100);
+    const patch = client.patch('configmaps', 'm', { data: { v: '2' } }, { requestId: 'k' });
+    expect(await run(patch)).toMatchObject({ data: { v: '1' } });
+  });
+});
+
+test('400 events for one actor are each applied once while messages are lost and a host crashes', async () => {
+  const add = assign({ count: ({ context }: any) => context.count + 1 });
+  const Counter = defineKind({
+    group: 'example.dev',
+    version: 'v1',
+    kind: 'Counter',
+    spec: t.type({}),
+    events: t.type({ type: t.literal('add') }),
+    machine: createMachine({ context: { count: 0 }, on: { add: { actions: add as any } } }),
+    status: ({ context }) => ({ count: context.count }),
+  });
+  await using cluster = await startCluster({
+    definitions: [Counter],
+    hosts: 2,
+    nodes: 0,
+    time: 'virtual',
+    seed: 1,
+  });
+  const counter = cluster.actor(Counter, 'one');
+  await counter.apply({});
+  await cluster.faults.delayMessages(2);
+  const faults = [
+    await cluster.faults.dropMessages({ percent: 5 }),
+    await cluster.faults.loseWriteAcks({ percent: 1 }),
+  ];
+  const counts = times(400, async () => (await counter.ask({ type: 'add' })).status!.count);
+  await cluster.faults.crashHost('h1');
+  expect((await counts).sort((a, b) => a - b)).toEqual(Array.from({ length: 400 }, (_, n) => n + 1));
+  for (const fault of faults) await fault.heal();
+  expect((await counter.get()).status).toEqual({ count: 400 });
+});
