@@ -57,9 +57,16 @@ export function replaceMs(context: PodContext): number {
   return isParked(context) ? 24 * 3_600_000 : backOffMs(context);
 }
 
-/** The bounds are kube-scheduler's. A node that seemed to fit and refused is asked again sooner. */
-export function backOffMs({ attempts, asked = {} }: Pick<PodContext, 'attempts' | 'asked'>): number {
-  const mostMs = Object.keys(asked).length > 0 ? 10_000 : 300_000;
+/**
+ * The bounds are kube-scheduler's. A pod retries sooner if a node seemed to fit and refused, or if it is nominated,
+ * because its victims may not have been evicted yet.
+ */
+export function backOffMs({
+  attempts,
+  asked = {},
+  nominated,
+}: Pick<PodContext, 'attempts' | 'asked' | 'nominated'>): number {
+  const mostMs = nominated !== undefined || Object.keys(asked).length > 0 ? 10_000 : 300_000;
   return Math.min(1_000 * 2 ** Math.min(Math.max(attempts - 1, 0), 20), mostMs);
 }
 

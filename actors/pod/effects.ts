@@ -38,6 +38,8 @@ const place: PerformEffect = async (_params, scope) => {
   if (heldBecause(scope.object)) return { type: 'pod.held' };
   const table = nodeTableOf(scope.view);
   const wanted = wantedOf(scope.object);
+  // Without its own nomination in the view, the pod would rank behind later ones and give up room freed for it.
+  if (wanted.nominated !== undefined && !(await viewCatchesUp(scope))) return undefined;
   const choice = choose(wanted, table, OFFERS);
   const { ranked, fitting, refused } = choice;
   const refusals = new Map(refused);
@@ -80,15 +82,20 @@ const place: PerformEffect = async (_params, scope) => {
   };
 };
 
-const preempt: PerformEffect = async ({ attempts }: { attempts: number }, scope) => {
-  const wanted = wantedOf(scope.object);
-  if (wanted.nominated === undefined) return undefined;
+/** False if the view does not show the pod's own commit in time. The state's timer then repeats the effect. */
+async function viewCatchesUp({ view, fence }: EffectScope): Promise<boolean> {
   try {
-    await scope.view.reach(scope.fence, ORDER_MS);
+    await view.reach(fence);
+    return true;
   } catch (error) {
-    if (hasCode(error, 'TIMEOUT')) return undefined;
+    if (hasCode(error, 'TIMEOUT')) return false;
     throw error;
   }
+}
+
+const preempt: PerformEffect = async ({ attempts }: { attempts: number }, scope) => {
+  const wanted = wantedOf(scope.object);
+  if (wanted.nominated === undefined || !(await viewCatchesUp(scope))) return undefined;
   const victims = confirmedVictims(wanted, nodeTableOf(scope.view), attempts);
   const { schedulerName = 'default-scheduler' } = (scope.object.spec ?? {}) as { schedulerName?: string };
   const message = `${schedulerName}: preempting to accommodate a higher priority pod`;

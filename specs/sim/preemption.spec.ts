@@ -1,8 +1,16 @@
 // Concurrent preemptors on several hosts evict exactly as many pods as they need, while the victims terminate slowly
 // and their Deployments replace them.
 import { type Cluster, startCluster } from '../../index.ts';
+import type { MemoryNetwork } from '../../messaging/memory/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+
+// The library has no fault that delays watches, so the spec takes hold of the cluster's network.
+let mockNetwork: MemoryNetwork;
+jest.mock('../../messaging/memory/network.ts', () => {
+  const actual = jest.requireActual('../../messaging/memory/network.ts');
+  return { ...actual, memoryNetwork: (options: unknown) => (mockNetwork = actual.memoryNetwork(options)) };
+});
 
 const SEEDS = Number(process.env.SEEDS ?? 1);
 const PRIORITIES = { low: 1, mid: 50, high: 100 };
@@ -13,14 +21,22 @@ async function start(seed: number, nodes: number, termMs?: number): Promise<Clus
   let started = 0;
   const images = { slow: { run: () => ({ termMs: termMs ?? 1_000 + ((started++ * 7) % 19) * 1_000 }) } };
   const cluster = await startCluster({ time: 'virtual', seed, hosts: 3, nodes, images });
-  await cluster.faults.delayMessages(15, { percent: 40 });
-  await cluster.faults.delayMessages(1);
+  addLatency(mockNetwork);
   for (const [name, value] of Object.entries(PRIORITIES))
     await cluster.apply(
       `{apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: ${name}}, value: ${value}}`,
     );
   await cluster.advance('5s');
   return cluster;
+}
+
+/** Delays messages, and each host's view, so that hosts plan without seeing each other's nominations. */
+function addLatency(network: MemoryNetwork): void {
+  const isLate = (share: number) => network.random.next() < share;
+  network.faults = {
+    onMessage: () => ({ delayMs: isLate(0.4) ? 15 : 1 }),
+    onWatch: () => (isLate(0.1) ? { delayMs: 30 } : 'ok'),
+  };
 }
 
 function deployment(app: App, replicas: number, cpu: string, spec = {}, container = {}): KubeObject {
@@ -106,9 +122,9 @@ describe.each(Array.from({ length: SEEDS }, (_, seed) => seed))('seed %i', (seed
     await fill(cluster, 12, '2');
     const victims = victimsIn(cluster);
     await cluster.create(deployment('mid', 1, '8'));
-    await cluster.advance('500ms');
+    await cluster.advance('1s');
     await cluster.create(deployment('high', 1, '8'));
-    await cluster.advance('400ms');
+    await cluster.advance('1s');
     expect(victims.size).toBe(8);
     await cluster.advance('30s');
     expect([...(await running(cluster, 'mid')), ...(await running(cluster, 'high'))]).toHaveLength(2);
@@ -120,7 +136,7 @@ describe.each(Array.from({ length: SEEDS }, (_, seed) => seed))('seed %i', (seed
     await fill(cluster, 24, '2');
     const victims = victimsIn(cluster);
     await cluster.create(deployment('high', 8, '4'));
-    await cluster.advance(60 + 15 * (seed % 8));
+    await cluster.advance(150 + 30 * (seed % 8));
     await cluster.faults.crashHost('h2');
     await cluster.advance('70s');
     expect(await running(cluster, 'high')).toHaveLength(8);
@@ -133,7 +149,7 @@ test('200 preemptors evict 200 pods', async () => {
   await fill(cluster, 256, '500m');
   const victims = victimsIn(cluster);
   await cluster.create(deployment('high', 200, '500m'));
-  await cluster.advance('25s');
+  await cluster.advance('40s');
   expect(await running(cluster, 'high')).toHaveLength(200);
   expect(victims.size).toBe(200);
-}, 120_000);
+}, 300_000);
