@@ -54,10 +54,15 @@ export function healthAnswer(
     if (excluded.delete(check)) return `[+]${check} excluded: ok`;
     return isOk ? `[+]${check} ok` : `[-]${check} failed: reason withheld`;
   });
-  const hasFailed = lines.some((line) => line.startsWith('[-]'));
-  if (!hasFailed && !query.has('verbose')) return { text: 'ok' };
+  const failed = lines.filter((line) => line.startsWith('[-]'));
+  const hasFailed = failed.length > 0;
+  const isVerbose = query.has('verbose');
+  if (!hasFailed && !isVerbose) return { text: 'ok' };
   const unknown = [...excluded].map((check) => JSON.stringify(check)).join(',');
   if (unknown) lines.push(`warn: some health checks cannot be excluded: no matches for ${unknown}`);
-  lines.push(`${name} check ${hasFailed ? 'failed' : 'passed'}\n`);
-  return { status: hasFailed ? 500 : 200, text: lines.join('\n') };
+  // Scripts look for "ok" in the body, so a plain failure leaves out the checks that passed.
+  const text = [...(isVerbose ? lines : failed), `${name} check ${hasFailed ? 'failed' : 'passed'}\n`].join(
+    '\n',
+  );
+  return { status: hasFailed ? 500 : 200, text };
 }

@@ -32,11 +32,12 @@ test.each<[string, NetworkFaults, string[]]>([
   expect(await failed()).toEqual([]);
 });
 
-test('the format is that of kube-apiserver', () => {
+test('the verbose format is that of kube-apiserver, and a plain failure never says ok', () => {
   const answer = (query: string, only?: string) =>
     healthAnswer('readyz', { ping: true, quorum: false }, new URLSearchParams(query), only);
   const text = '[+]ping ok\n[-]quorum failed: reason withheld\nreadyz check failed\n';
-  expect(answer('')).toEqual({ status: 500, text });
+  expect(answer('verbose')).toEqual({ status: 500, text });
+  expect(answer('')).toEqual({ status: 500, text: text.replace('[+]ping ok\n', '') });
   expect(answer('exclude=quorum')).toEqual({ text: 'ok' });
   expect(answer('verbose&exclude=quorum&exclude=etcd').text).toBe(
     '[+]ping ok\n[+]quorum excluded: ok\nwarn: some health checks cannot be excluded: no matches for "etcd"\nreadyz check passed\n',
