@@ -1,6 +1,7 @@
 // How errors are told to the user: in kubectl's words, on stderr, with exit code 1.
 
 import { UsageError } from '../daemon/usage-error.ts';
+import { isStoreFull } from '../messaging/buckets.ts';
 import { parseServerUrl } from '../messaging/nats/settings.ts';
 import { ERRORS, hasCode, TroupeError } from '../schemas/errors.ts';
 
@@ -45,7 +46,7 @@ export function errorText(error: unknown): string {
 
 /** Said instead of a bare UNAVAILABLE: who was asked, and what to do. */
 export function unreachableText(cluster: string, server: string, error: unknown): string | undefined {
-  if (!hasCode(error, 'UNAVAILABLE')) return undefined;
+  if (!hasCode(error, 'UNAVAILABLE') || isStoreFull(error)) return undefined;
   return (
     `The connection to the cluster "${cluster}" at ${withoutSecrets(server)} failed - is it up? ` +
     `(troupe up)`

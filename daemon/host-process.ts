@@ -2,6 +2,7 @@
 // goes to standard error, one JSON object a line.
 
 import { startHost } from '../actors/host.ts';
+import type { HostOptions } from '../actors/kernel/host-options.ts';
 import type { Retention } from '../actors/kernel/store/retention.ts';
 import type { LivenessLimits } from '../actors/node/liveness.ts';
 import type { ServiceRanges } from '../actors/service/settled.ts';
@@ -10,7 +11,8 @@ import { durabilityCure } from './checks/durability-cure.ts';
 import { connectFrom } from './connect.ts';
 import { openDesks } from './desks.ts';
 import { keepCredential } from './join/renewal.ts';
-import { type Plan, placeOf } from './place.ts';
+import { diskGauge } from './nats-server/room.ts';
+import { type Plan, placeOf, readPlan } from './place.ts';
 import { startTracing } from './tracing/start.ts';
 
 /** Handing everything over may not take longer; the next host takes it anyway. */
@@ -58,6 +60,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
       cluster: context.cluster,
       name,
       defaultStorageClass: true,
+      ...storeOf(options),
       ...given,
     });
     const { directory } = options;
@@ -93,6 +96,17 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
     await within(clock, STOP_MS, nats.close());
     await tracing?.stop();
   }
+}
+
+function storeOf({
+  directory,
+  clock,
+}: HostProcessOptions): Pick<HostOptions, 'freeDiskBytes' | 'isStoreExternal'> {
+  const place = directory === undefined ? undefined : placeOf(directory);
+  const plan = place && readPlan(place);
+  return place && plan?.privateServer
+    ? { freeDiskBytes: diskGauge(place.nats, clock) }
+    : { isStoreExternal: true };
 }
 
 export function untilAborted(signal: AbortSignal): Promise<void> {

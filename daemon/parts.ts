@@ -165,7 +165,7 @@ export class ServerPart implements Part {
       }
       if (signal.aborted || !(await store.isDead(this.#server!))) continue;
       await this.#server!.stop();
-      return 'was terminated: its store stopped responding, possibly after a full disk';
+      return 'was terminated: its store stopped working, possibly after a full disk';
     }
     return UNASKED;
   }

@@ -1,7 +1,7 @@
-// Whether the store of a private nats-server still answers. Asks over a connection of its own, now and then; one
-// question that is lost means nothing, several in a row that the store is dead although its process lives. Ends
-// nothing.
+// Checks whether the store of a private nats-server still works, over a connection of its own. After a full disk the
+// process keeps running, but JetStream is disabled or a stream rejects every write until the server is restarted.
 import { connectNats } from '../messaging/nats/index.ts';
+import type { Login } from '../messaging/nats/options.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { silentTrace, systemRandom } from '../messaging/system/index.ts';
 import type { NatsServer } from './nats-server/index.ts';
@@ -10,7 +10,15 @@ const EVERY_MS = 5_000;
 const WITHIN_MS = 3_000;
 /** With the pauses between them about half a minute, which no busy machine is silent for. */
 const MISSES = 4;
-const QUESTION = '$JS.API.INFO';
+const INFO = '$JS.API.INFO';
+const HEALTH = '$SYS.REQ.SERVER.PING.HEALTHZ';
+
+type Server = Pick<NatsServer, 'url' | 'credentials' | 'creds'>;
+
+interface Reply {
+  readonly error?: unknown;
+  readonly data?: { readonly error?: string };
+}
 
 export class StoreWatch {
   readonly #clock: Clock;
@@ -22,31 +30,37 @@ export class StoreWatch {
     this.#nextMs = clock.monotonic() + EVERY_MS;
   }
 
-  /** Asks when it is time to, within seconds; true when it has been silent for too long. */
-  async isDead(server: Pick<NatsServer, 'url' | 'credentials'>): Promise<boolean> {
+  /** Checks if a check is due. True if the store reports a write error, or has not replied for too long. */
+  async isDead(server: Server): Promise<boolean> {
     if (this.#clock.monotonic() < this.#nextMs) return false;
-    this.#misses = (await this.#answers(server)) ? 0 : this.#misses + 1;
+    const [info, health] = await Promise.all([
+      this.#request(server, INFO),
+      this.#request(server, HEALTH, { creds: server.creds('system') }),
+    ]);
+    this.#misses = info && !info.error ? 0 : this.#misses + 1;
     this.#nextMs = this.#clock.monotonic() + EVERY_MS;
-    return this.#misses >= MISSES;
+    return this.#misses >= MISSES || /write error/.test(health?.data?.error ?? '');
   }
 
-  async #answers({ url, credentials }: Pick<NatsServer, 'url' | 'credentials'>): Promise<boolean> {
+  /** Undefined without a reply. */
+  async #request({ url, credentials }: Server, subject: string, login?: Login): Promise<Reply | undefined> {
     const options = { servers: url, name: 'supervisor', random: systemRandom(), trace: silentTrace };
     try {
       const nats = await connectNats({
         ...options,
         ...credentials,
+        ...login,
         clock: this.#clock,
         connectTimeoutMs: WITHIN_MS,
       });
       try {
-        const { data } = await nats.bus.request(QUESTION, new Uint8Array(0), { timeoutMs: WITHIN_MS });
-        return !('error' in (JSON.parse(new TextDecoder().decode(data)) as object));
+        const { data } = await nats.bus.request(subject, new Uint8Array(0), { timeoutMs: WITHIN_MS });
+        return JSON.parse(new TextDecoder().decode(data)) as Reply;
       } finally {
         await nats.close();
       }
     } catch {
-      return false;
+      return undefined;
     }
   }
 }

@@ -5,6 +5,7 @@ import { type RunningHost, startHost } from '../actors/host.ts';
 import type { View } from '../actors/kernel/store/view.ts';
 import type { Agent } from '../actors/node/agent/agent.ts';
 import type { EmbeddedMachine } from '../daemon/embedded-machine.ts';
+import { diskGauge } from '../daemon/nats-server/room.ts';
 import { Client, type ClientOptions } from '../messaging/client/index.ts';
 import { keyOf } from '../messaging/identity.ts';
 import { ManualClock, seededRandom } from '../messaging/memory/index.ts';
@@ -220,8 +221,11 @@ async function startMembers(
   for (let index = 1; index <= (options.hosts ?? 1); index += 1) {
     const name = `h${index}`;
     const world = await worldOf(name);
+    const isStoreExternal = typeof options.nats === 'object';
+    const freeDiskBytes =
+      options.nats === 'embedded' ? diskGauge(options.directory!, world.clock) : undefined;
     const start = async (): Promise<void> => {
-      hosts[index - 1] = await startHost({ ...settings, name, world });
+      hosts[index - 1] = await startHost({ ...settings, name, world, freeDiskBytes, isStoreExternal });
     };
     await start();
     closers.push(() => hosts[index - 1]!.stop());

@@ -1,5 +1,5 @@
 // The settings of a bucket and the refusal of a write, the same in both worlds.
-import { hasCode, TroupeError } from '../schemas/errors.ts';
+import { isStatus, TroupeError } from '../schemas/errors.ts';
 import type { BucketOptions, Entry } from './ports.ts';
 
 /** Values a bucket keeps per key unless told otherwise; also the most that the KV specification allows. */
@@ -54,17 +54,22 @@ export function staleRevision(bucket: string, key: string, expected: number, rev
   return new TroupeError('STALE_REVISION', `${key}: expected revision ${expected}, has ${has}`, { details });
 }
 
-/** A write that was rejected for lack of space and not stored. `advice` names the limit and how to free space. */
-export function storeFull(advice: string, cause?: unknown): TroupeError {
-  return new TroupeError('UNAVAILABLE', `the store is full: ${advice}`, {
-    details: { storeFull: true },
-    cause,
-  });
+export function missingBucket(name: string): TroupeError {
+  return new TroupeError('NOT_FOUND', `bucket "${name}" does not exist on the server`);
 }
 
-/** True for {@link storeFull}, also after it has crossed the bus. An immediate retry cannot succeed. */
+const STORE_FULL = 'StoreFull';
+
+/** A write that was rejected for lack of space and not stored. `advice` names the limit and how to free space. */
+export function storeFull(advice: string, cause?: unknown): TroupeError {
+  const causes = [{ reason: STORE_FULL, message: advice, field: '' }];
+  return new TroupeError('UNAVAILABLE', `the store is full: ${advice}`, { details: { causes }, cause });
+}
+
+/** True for {@link storeFull} and its Status. An immediate retry cannot succeed. */
 export function isStoreFull(error: unknown): boolean {
-  return hasCode(error, 'UNAVAILABLE') && error.details.storeFull === true;
+  const causes = error instanceof TroupeError || isStatus(error) ? error.details?.causes : undefined;
+  return causes?.[0]?.reason === STORE_FULL;
 }
 
 /** A delete marker has an empty body, which every KV client expects. Its value is a header, and NATS limits those. */

@@ -180,6 +180,8 @@ export interface BucketOptions {
   readonly maxAgeMs?: number;
   /** Copies of each write. Default: what the bucket has; for a new one 3 where NATS is a cluster, else 1. */
   readonly replicas?: number;
+  /** False: a missing bucket is an error `NOT_FOUND` and is not created. */
+  readonly create?: boolean;
 }
 
 export interface BucketUsage {

@@ -21,6 +21,10 @@ export interface HostOptions {
   readonly limits?: Partial<KernelLimits>;
   /** Copies of each bucket on a NATS cluster. */
   readonly replicas?: number;
+  /** The free space on the disk of the store, if this process can see that disk. */
+  readonly freeDiskBytes?: () => number;
+  /** True if others run the NATS servers, and so may set a quota at any time. */
+  readonly isStoreExternal?: boolean;
   /** Serve the public door. Default true. */
   readonly door?: boolean;
   /** What nodes may say; without it they are not heard. */

@@ -5,7 +5,7 @@
 import type { AnyEventObject } from 'xstate';
 import { sharedEnding } from '../../messaging/ending.ts';
 import { type ActorId, idOfKey, shardOf } from '../../messaging/identity.ts';
-import type { Bucket, World } from '../../messaging/ports.ts';
+import type { World } from '../../messaging/ports.ts';
 import type { Subjects } from '../../messaging/subjects.ts';
 import { isCustomPlural } from '../../schemas/custom/custom-kind.ts';
 import type { TroupeError } from '../../schemas/errors.ts';
@@ -37,6 +37,7 @@ import { backlogLimits } from './store/backlog.ts';
 import { CompactedLog } from './store/compacted-log.ts';
 import { type HostBuckets, type OpenBuckets, openBuckets } from './store/host-buckets.ts';
 import type { ActorRecord } from './store/record.ts';
+import { type ManagedBucket, manageSpace } from './store/store-space.ts';
 import { View } from './store/view.ts';
 import type { Change } from './store/view-entry.ts';
 import { Deadlines, type DeadlinesHost } from './timers/deadlines.ts';
@@ -48,7 +49,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   readonly limits: KernelLimits;
   readonly subjects: Subjects;
   readonly view: View;
-  readonly bucket: Bucket;
+  readonly bucket: ManagedBucket;
   readonly notes: Notes;
   readonly router: Router;
   readonly sharedRule: SharedRule | undefined;
@@ -97,13 +98,12 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.limits = limits;
     this.subjects = subjectsFor(cluster, options.hostedKind);
     this.hostedKind = options.hostedKind;
-    this.bucket = buckets.objects;
     this.incarnation = random.uuid();
     const newId = () => this.nextId();
     const isHosted = (plural: string) => this.registry.get(plural)?.isHosted === true;
-    this.view =
-      options.view ??
-      new View({ bucket: new CompactedLog(this.bucket), clock, trace, ...backlogLimits(limits) });
+    const log = new CompactedLog(buckets.objects);
+    this.view = options.view ?? new View({ bucket: log, clock, trace, ...backlogLimits(limits) });
+    this.bucket = manageSpace(buckets.objects, { ...options, view: this.view, stopped: this.stopped });
     this.router = new Router({ ...world, subjects: this.subjects, limits, newId, isHosted, view: this.view });
     const source = { component: 'troupe-host', instance: name, inFlight: limits.notesInFlight };
     this.notes = new Notes({ ...source, bucket: buckets.events, clock, trace });

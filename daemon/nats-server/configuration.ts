@@ -69,6 +69,9 @@ export interface ConfigurationInput extends Remembered {
  */
 const RESOLVER_TIMES = 'interval: "2s", timeout: "200ms"';
 
+/** No limit but the disk. The default is a share of the space that is free at the start, and never grows. */
+const MAX_FILE_STORE = 2 ** 50;
+
 export function pathsOf(directory: string) {
   return {
     directory,
@@ -169,7 +172,8 @@ pid_file: ${quote(paths.pid)}
 log_file: ${quote(paths.log)}
 logfile_size_limit: 16MB
 ${accessText(input, paths)}jetstream {
-  store_dir: ${quote(paths.store)}${sync}${key}
+  store_dir: ${quote(paths.store)}
+  max_file_store: ${MAX_FILE_STORE}${sync}${key}
 }
 ${input.cluster ? clusterText(input.cluster, input) : ''}`;
 }

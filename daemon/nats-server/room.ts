@@ -1,12 +1,34 @@
-// Whether the disk of a server's store has room. A server of a cluster that cannot write is worse than one
-// that is away: nats-server 2.9 keeps leading its streams without storing anything, and says nothing of it.
+// The space on the disk of a server's store. A server of a cluster that cannot write is worse than one that is down:
+// nats-server 2.9 keeps leading its streams without storing anything, and does not report it.
 import { statfsSync } from 'node:fs';
+import type { Clock } from '../../messaging/ports.ts';
 
 /** With less it counts as full. */
 const LEAST_BYTES = 1024 ** 2;
+const SAMPLE_MS = 10;
 
 /** False when hardly anything more can be written below the directory. */
 export function hasRoom(directory: string): boolean {
+  return freeBytes(directory) >= LEAST_BYTES;
+}
+
+/** Reports the free space below the directory, cheaply enough to be called before every write. */
+export function diskGauge(directory: string, clock: Clock): () => number {
+  let sample = { bytes: 0, atMs: Number.NEGATIVE_INFINITY };
+  return () => {
+    const atMs = clock.monotonic();
+    if (atMs - sample.atMs < SAMPLE_MS) return sample.bytes;
+    try {
+      sample = { bytes: freeBytes(directory), atMs };
+    } catch {
+      // There is no store on this machine, or its disk cannot be measured.
+      sample = { bytes: Number.POSITIVE_INFINITY, atMs };
+    }
+    return sample.bytes;
+  };
+}
+
+function freeBytes(directory: string): number {
   const { bavail, bsize } = statfsSync(directory);
-  return bavail * bsize >= LEAST_BYTES;
+  return bavail * bsize;
 }

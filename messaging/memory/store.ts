@@ -1,7 +1,7 @@
 // The Store port over a memory network, as one client has it.
 
 import { TroupeError } from '../../schemas/errors.ts';
-import { type BucketSettings, checkOptions, checkSettings, settingsOf } from '../buckets.ts';
+import { type BucketSettings, checkOptions, checkSettings, missingBucket, settingsOf } from '../buckets.ts';
 import { checkBucketName } from '../checks.ts';
 import { sharedEnding } from '../ending.ts';
 import type { Bucket, BucketOptions, Durability, Store } from '../ports.ts';
@@ -26,6 +26,7 @@ export class MemoryStore implements Store {
     await this.#reach();
     const known = this.#network.buckets.get(name);
     if (known) checkSettings(name, known.settings, options);
+    else if (options.create === false) throw missingBucket(name);
     const settings = known?.settings ?? settingsOf(options);
     openState(this.#network, name, settings);
     return new MemoryBucket(this.#network, this.#client, name, settings, this.#closing.signal);

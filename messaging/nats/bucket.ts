@@ -9,20 +9,25 @@ import type { Elections } from './elections.ts';
 import type { Link } from './link.ts';
 import { isLeaderless, patiently, READ_MS } from './patience.ts';
 import { Quorum } from './quorum.ts';
+import type { QuotaGuard } from './quota-guard.ts';
 import { isRefused, REFUSAL, type Refused, refusalToError } from './refusals.ts';
-import { entryOf, MARKER_HEADER, type StreamApi, type StreamInfo } from './stream-api.ts';
+import { entryOf, MARKER_HEADER, type StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
 import { usageOf } from './usage.ts';
 import { watchStream } from './watch.ts';
 import { revisionIn, unacknowledged } from './write-outcome.ts';
 
 const EXPECTED = 'Nats-Expected-Last-Subject-Sequence';
 const DELETION: Headers = { 'KV-Operation': 'DEL' };
+/** The most that JetStream stores with an entry besides its subject, headers and value. */
+const FRAMING_BYTES = 64;
 const EMPTY = new Uint8Array(0);
 
 export interface BucketInput {
   readonly link: Link;
   readonly api: StreamApi;
   readonly elections: Elections;
+  readonly quota: QuotaGuard;
+  readonly config: StreamConfig;
   readonly name: string;
   readonly stream: string;
   readonly replicas: number;
@@ -50,7 +55,9 @@ export class NatsBucket implements Bucket {
   async get(key: string, options?: ReadOptions): Promise<Entry | undefined> {
     checkKey(key);
     if (options?.confirmed && this.#quorum.isReplicated) await this.lastRevision();
-    return this.#look({ last_by_subj: this.#prefix + key });
+    const entry = await this.#look({ last_by_subj: this.#prefix + key });
+    // An old server can report no value after it has rejected a write for the quota.
+    return entry ?? (this.#input.quota.hasSeenQuota ? (await this.history(key)).at(-1) : undefined);
   }
 
   async getRevision(key: string, revision: number): Promise<Entry | undefined> {
@@ -157,10 +164,18 @@ export class NatsBucket implements Bucket {
     }
   }
 
-  /** Sends the write again only after proof that it was not stored. Throws {@link Refused}, or a TroupeError. */
-  async #write(key: string, value: Uint8Array, headers: Headers | undefined): Promise<number> {
-    const { link, elections, stream, writeTimeoutMs } = this.#input;
+  #write(key: string, value: Uint8Array, headers: Headers | undefined): Promise<number> {
+    const { link, quota, config } = this.#input;
     checkSize(value, headers, link.maxPayloadBytes, key);
+    if (!quota.appliesTo(config)) return this.#send(key, value, headers);
+    const bytes =
+      Buffer.byteLength(this.#prefix + key + JSON.stringify(headers)) + value.length + FRAMING_BYTES;
+    return quota.admit(config, bytes, () => this.#send(key, value, headers));
+  }
+
+  /** Sends the write again only after proof that it was not stored. Throws {@link Refused}, or a TroupeError. */
+  async #send(key: string, value: Uint8Array, headers: Headers | undefined): Promise<number> {
+    const { link, elections, stream, writeTimeoutMs } = this.#input;
     const subject = this.#prefix + key;
     const ask = () => link.ask(subject, value, headers, writeTimeoutMs);
     const what = { key, stream, mayBeReplicated: link.mayBeReplicated };

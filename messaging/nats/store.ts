@@ -3,7 +3,7 @@
 // bucket would look like an empty cluster.
 
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
-import { checkOptions, checkSettings, settingsOf } from '../buckets.ts';
+import { checkOptions, checkSettings, missingBucket, settingsOf } from '../buckets.ts';
 import { checkBucketName } from '../checks.ts';
 import { sharedEnding } from '../ending.ts';
 import type { Bucket, BucketOptions, Durability, Store } from '../ports.ts';
@@ -15,6 +15,7 @@ import { featuresOf } from './features.ts';
 import type { Link } from './link.ts';
 import type { NatsOptions } from './options.ts';
 import { ELECTION_MS, GATHERING_MS, isLeaderless, patiently } from './patience.ts';
+import { QuotaGuard } from './quota-guard.ts';
 import { isRefused, REFUSAL, refusalToError } from './refusals.ts';
 import { serversOf } from './servers.ts';
 import { StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
@@ -35,6 +36,7 @@ export class NatsStore implements Store {
   readonly #options: NatsStoreOptions;
   readonly #elections: Elections;
   readonly #api: StreamApi;
+  readonly #quota: QuotaGuard;
   readonly #closing = sharedEnding();
   /** What was opened here, with its settings. */
   readonly #opened = new Map<string, StreamConfig>();
@@ -44,6 +46,7 @@ export class NatsStore implements Store {
     this.#options = options;
     this.#elections = new Elections(link, options.connection);
     this.#api = new StreamApi(link, options.writeTimeoutMs, this.#elections);
+    this.#quota = new QuotaGuard(link, this.#api);
   }
 
   async bucket(name: string, options: BucketOptions = {}): Promise<Bucket> {
@@ -56,6 +59,8 @@ export class NatsStore implements Store {
       link: this.#link,
       api: this.#api,
       elections: this.#elections,
+      quota: this.#quota,
+      config: info.config,
       name,
       stream: streamOf(name),
       replicas: info.config.num_replicas,
@@ -106,6 +111,7 @@ export class NatsStore implements Store {
     } catch (error) {
       if (!isRefused(error, REFUSAL.streamNotFound)) throw refusalToError(error, `bucket "${name}"`);
     }
+    if (options.create === false) throw missingBucket(name);
     const replicas = options.replicas ?? (this.#link.mayBeReplicated ? CLUSTER_REPLICAS : undefined);
     return this.#create(
       streamConfig(name, { ...options, replicas }, this.#link.serverVersion),

@@ -1,14 +1,12 @@
 // A bucket's size and remaining quota, from its stream and its account.
 import type { BucketUsage } from '../ports.ts';
-import type { AccountInfo, StreamInfo } from './stream-api.ts';
+import type { AccountInfo, StreamConfig, StreamInfo } from './stream-api.ts';
 
 export function usageOf({ config, state }: StreamInfo, account: AccountInfo | undefined): BucketUsage {
-  const tier = account?.tiers?.[`R${config.num_replicas}`] ?? account;
   const free: number[] = [];
   if (Number(config.max_bytes) > 0) free.push(Number(config.max_bytes) - state.bytes);
-  // An account is charged for every replica.
-  if (tier && config.storage === 'file' && tier.limits.max_storage > 0)
-    free.push((tier.limits.max_storage - tier.storage) / config.num_replicas);
+  const inAccount = freeInAccount(config, account);
+  if (inAccount !== undefined) free.push(inAccount);
   return {
     entries: state.messages,
     keys: state.num_subjects ?? 0,
@@ -17,4 +15,12 @@ export function usageOf({ config, state }: StreamInfo, account: AccountInfo | un
     freeBytes: free.length > 0 ? Math.max(0, Math.min(...free)) : undefined,
     canErase: config.deny_delete !== true,
   };
+}
+
+/** What the account's quota still allows this stream to store on disk; undefined without a quota. */
+export function freeInAccount(config: StreamConfig, account: AccountInfo | undefined): number | undefined {
+  const tier = account?.tiers?.[`R${config.num_replicas}`] ?? account;
+  if (!tier || config.storage !== 'file' || tier.limits.max_storage <= 0) return undefined;
+  // An account is charged for every replica.
+  return (tier.limits.max_storage - tier.storage) / config.num_replicas;
 }

@@ -5,6 +5,8 @@ import { decode } from '../envelope.ts';
 import { type ApiError, REFUSAL, Refused } from './refusals.ts';
 import type { NoReply } from './reply-mux.ts';
 
+export const RAISE_QUOTA = 'raise the JetStream quota of the NATS account';
+
 export interface Write {
   readonly key: string;
   readonly stream: string;
@@ -50,7 +52,7 @@ function rejection(error: ApiError, { key, stream, mayBeReplicated }: Write): Er
   const code = error.err_code;
   if (code === REFUSAL.storeFailed && /^maximum (bytes|messages)/.test(cause.message))
     return full(`raise the limit with "nats stream edit ${stream}"`);
-  if (code === REFUSAL.accountResourcesExceeded) return full('raise the JetStream quota of the NATS account');
+  if (code === REFUSAL.accountResourcesExceeded) return full(RAISE_QUOTA);
   // Older servers check their own limit again after a write is replicated, when the other replicas may store it.
   if (code === REFUSAL.serverResourcesExceeded && !mayBeReplicated)
     return full('raise max_file_store and max_memory_store of nats-server');

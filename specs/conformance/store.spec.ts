@@ -211,6 +211,12 @@ describe.each(WORLDS)('store in %s', (worldName, open) => {
       expect(await Promise.all(all.map((one) => one.lastRevision()))).toEqual(Array(10).fill(1));
     });
 
+    test('are not created with create: false', async () => {
+      for (const store of [a, b])
+        expect(await codeOf(store.bucket('absent', { create: false }))).toBe('NOT_FOUND');
+      expect(await codeOf(b.bucket(bucket.name, { create: false }))).toBe('none');
+    });
+
     test('with other settings are a CONFLICT', async () => {
       const name = `settings${number}`;
       await a.bucket(name, { history: 5, storage: 'memory', maxAgeMs: 60_000 });

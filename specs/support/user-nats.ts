@@ -17,11 +17,15 @@ export interface UserNats extends AsyncDisposable {
 export const JETSTREAM = 'jetstream { store_dir: store }';
 
 /** Relative paths in `configuration` refer to the server's temporary directory, which also receives `files`. */
-export async function userNats(configuration: string, files: Record<string, string> = {}): Promise<UserNats> {
+export async function userNats(
+  configuration: string,
+  files: Record<string, string> = {},
+  environment: NodeJS.ProcessEnv = process.env,
+): Promise<UserNats> {
   const directory = mkdtempSync(join(tmpdir(), 'troupe-user-nats-'));
   const all = { ...files, 'nats.conf': `host: "127.0.0.1"\nport: -1\n${configuration}\n` };
   for (const [name, text] of Object.entries(all)) writeFileSync(join(directory, name), text);
-  const child = spawn(findServer(process.env), ['--config', 'nats.conf'], { cwd: directory });
+  const child = spawn(findServer(environment), ['--config', 'nats.conf'], { cwd: directory });
   const exited = once(child, 'close');
   let log = '';
   child.stderr.on('data', (chunk) => {

@@ -1,12 +1,16 @@
-// A cluster whose directory is a disk of its own, and that disk full: what was stored is there when there is room
-// again, without anybody's help, and `down` empties the disk. Another name than the default, which no flag repeats.
-import { rm } from 'node:fs/promises';
+// A cluster whose state directory is a disk of its own, and that disk full: writes work again when there is space,
+// without a manual restart, and `down` empties the disk. The cluster has a name that no later flag repeats.
+import { rm, statfs } from 'node:fs/promises';
 import path from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import { connectFrom } from '../../daemon/connect.ts';
 import { placeOf } from '../../daemon/place.ts';
+import { silentTrace } from '../../messaging/system/index.ts';
+import { clock, codeOf } from '../conformance/worlds.ts';
 import { troupe, until } from '../support/real-cluster.ts';
 
 const DIRECTORY = '/tmp/troupe-full-disk';
+const MIB = 2 ** 20;
 
 async function program(name: string, args: readonly string[]): Promise<void> {
   const { exitCode, stderr } = await runProgram(name, args);
@@ -15,7 +19,7 @@ async function program(name: string, args: readonly string[]): Promise<void> {
 
 beforeAll(async () => {
   await program('mkdir', ['-p', DIRECTORY]);
-  await program('mount', ['-t', 'tmpfs', '-o', 'size=48m,mode=700', 'tmpfs', DIRECTORY]);
+  await program('mount', ['-t', 'tmpfs', '-o', 'size=64m,mode=700', 'tmpfs', DIRECTORY]);
 });
 
 afterAll(async () => {
@@ -23,23 +27,41 @@ afterAll(async () => {
   await rm(DIRECTORY, { recursive: true });
 });
 
-test('a store that died of a full disk is started again, and down leaves an empty disk', async () => {
+test('a store recovers from a full disk, and down leaves an empty disk', async () => {
   const flags = ['--directory', DIRECTORY, '--cluster', 'full', '--runtime', 'simulated', '--node', 'n1'];
-  expect(await troupe(['up', '--detach', ...flags])).toMatchObject({ code: 0 });
   const fill = path.join(DIRECTORY, 'fill');
+  const leaveFree = async (bytes: number) => {
+    await rm(fill, { force: true });
+    const { bavail, bsize } = await statfs(DIRECTORY);
+    await program('fallocate', ['-l', String(bavail * bsize - bytes), fill]);
+  };
+  await leaveFree(12 * MIB);
+  expect(await troupe(['up', '--detach', ...flags])).toMatchObject({ code: 0 });
   const ask = (...args: string[]) => troupe(['--context-file', placeOf(DIRECTORY).context, ...args]);
   try {
     expect(await ask('create', 'configmap', 'kept', '--from-literal=a=1')).toMatchObject({ code: 0 });
-    await runProgram('dd', ['if=/dev/zero', `of=${fill}`, 'bs=64k', 'count=2000']);
-    const refused = await ask(
-      '--request-timeout',
-      '5s',
-      'create',
-      'configmap',
-      'refused',
-      `--from-literal=a=${'x'.repeat(100_000)}`,
-    );
-    expect(refused.code).toBe(1);
+    expect(await ask('create', 'configmap', 'deleted')).toMatchObject({ code: 0 });
+    await leaveFree(4 * MIB);
+    expect(await ask('create', 'configmap', 'refused')).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('the store is full: the disk of the state directory'),
+    });
+    expect(await ask('delete', 'configmap', 'deleted')).toMatchObject({ code: 0 });
+    await rm(fill);
+
+    // A client that does not see the disk stores more than was free at the start, and then hits the end of the disk.
+    const contextFile = placeOf(DIRECTORY).context;
+    const signal = AbortSignal.abort();
+    const { nats } = await connectFrom({ contextFile, name: 'spec', clock, trace: silentTrace, signal });
+    try {
+      const bucket = await nats.store.bucket('troupe_full');
+      const put = () => codeOf(bucket.put('filler._.large', new Uint8Array(MIB)));
+      for (let count = 0; count < 14; count += 1) expect(await put()).toBe('none');
+      await runProgram('dd', ['if=/dev/zero', `of=${fill}`, 'bs=64k', 'count=2000']);
+      expect(await put()).not.toBe('none');
+    } finally {
+      await nats.close();
+    }
     await rm(fill);
     const back = async () => {
       const { code, stderr } = await ask(
@@ -54,7 +76,7 @@ test('a store that died of a full disk is started again, and down leaves an empt
     };
     await until('the cluster stores again', back, 90_000);
     const { stdout } = await ask('get', 'configmaps', '-o', 'name');
-    expect(stdout).toContain('configmap/kept');
+    expect(stdout.match(/kept|deleted|refused|later/g)).toEqual(['kept', 'later']);
   } finally {
     const down = await troupe(['down', '--directory', DIRECTORY]);
     expect([down.code, down.stdout]).toEqual([0, 'cluster "full" is down\n']);

@@ -21,7 +21,7 @@ import { registerCustomKinds } from './registration.ts';
 
 export type KindHostOptions = Pick<
   HostOptions,
-  'world' | 'cluster' | 'name' | 'limits' | 'definitions' | 'view'
+  'world' | 'cluster' | 'name' | 'limits' | 'definitions' | 'view' | 'freeDiskBytes'
 >;
 
 export interface KindHosts {
@@ -38,6 +38,7 @@ export async function startKindHosts({
   cluster,
   name,
   limits,
+  freeDiskBytes,
 }: KindHostOptions): Promise<KindHosts> {
   // The last to start is the first to stop, since the first may own the view.
   const hosts: Host[] = [];
@@ -47,7 +48,7 @@ export async function startKindHosts({
   const crash = () => {
     for (const host of hosts.splice(0)) host.crash();
   };
-  const shared = { world, cluster, name, limits, door: false, prepare: registerCustomKinds };
+  const shared = { world, cluster, name, limits, freeDiskBytes, door: false, prepare: registerCustomKinds };
   try {
     for (const definition of definitions) {
       const opened = await openBuckets(shared);

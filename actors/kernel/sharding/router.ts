@@ -1,5 +1,6 @@
 // Sends a message to the host that owns an actor, over the bus even when that host is this one, so that nothing works
 // only locally. It retries for as long as the sender may wait. Writes are numbered, so that a retry is recognised.
+import { isStoreFull } from '../../../messaging/buckets.ts';
 import { answerOf, decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { isFinal, isNotApplied, staleStampRevision, unknownOutcome } from '../../../messaging/outcome.ts';
@@ -145,8 +146,9 @@ export class Router {
           headers: Object.assign({}, headers, stamp, { [HEADER.timeout]: timeout }),
         });
         if (message.headers[HEADER.serviceErrorCode] !== '503') return message;
-        attempts.isUnsure ||= (decode(message.data) as Status | undefined)?.details?.moved === true;
-        if (sender.isPatient || isLast()) return message;
+        const status = decode(message.data) as Status | undefined;
+        attempts.isUnsure ||= status?.details?.moved === true;
+        if (sender.isPatient || isLast() || isStoreFull(status)) return message;
       } catch (error) {
         if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
         attempts.isUnsure ||= error.code === 'TIMEOUT';

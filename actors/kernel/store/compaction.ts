@@ -3,6 +3,7 @@
 // A deleted object leaves in two steps: first its values, then, after a grace period, its tombstone. nats-server makes
 // removals durable only at its next sync, so a crash could otherwise restore a value without its tombstone. Every step
 // is idempotent and `Bucket.trim` never removes a current value, so two compactors at once do no harm.
+import { isStoreFull } from '../../../messaging/buckets.ts';
 import type { Bucket, Clock } from '../../../messaging/ports.ts';
 import type { KernelLimits } from '../limits.ts';
 import { advanceMark } from './compaction-mark.ts';
@@ -34,6 +35,10 @@ export class Compaction {
     this.clock = clock;
     this.limits = limits;
     this.index = new HistoryIndex(secretsOnly);
+  }
+
+  get hasQuota(): boolean {
+    return Number.isFinite(this.quota.bytes);
   }
 
   stop(): void {
@@ -90,7 +95,7 @@ export class Compaction {
     try {
       await advanceMark(bucket, mark);
     } catch (error) {
-      if (index.historyBytes <= quotaBytes) throw error;
+      if (!isStoreFull(error) && index.historyBytes <= quotaBytes) throw error;
       // A full account refuses the mark too. Views stay correct, because no tombstone is removed here.
       await this.remove(values);
       await advanceMark(bucket, mark);

@@ -84,6 +84,9 @@ export class Compactor {
     const secretsOnly = retention === undefined;
     if (this.compaction?.index.secretsOnly !== secretsOnly) this.reset();
     this.compaction ??= new Compaction(bucket, world.clock, limits, secretsOnly);
-    return this.compaction.pass(view.revision, retention);
+    const { compaction } = this;
+    const hasMore = await compaction.pass(view.revision, retention);
+    if (retention && !hasMore) await bucket.keepReserve(compaction.hasQuota);
+    return hasMore;
   }
 }

@@ -1,5 +1,6 @@
 // The compactor's index of removable entries, in the order in which they became obsolete. It holds no values.
 import { MARK_KEY } from './compaction-mark.ts';
+import { RESERVE_KEY } from './reserve.ts';
 
 export interface Write {
   readonly key: string;
@@ -47,7 +48,7 @@ export class HistoryIndex {
     const { key, revision, atMs } = write;
     if (revision <= this.revision) return;
     this.revision = revision;
-    if (this.secretsOnly && !isSecret(key)) return;
+    if (key === RESERVE_KEY || (this.secretsOnly && !isSecret(key))) return;
     const sizeBytes = (write.sizeBytes ?? 0) + key.length + OVERHEAD_BYTES;
     const before = this.current.get(key);
     if (before) {

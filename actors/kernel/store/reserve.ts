@@ -1,0 +1,80 @@
+// Space in the object bucket that is set aside for deletions, which are writes too. The space is held by padding in
+// old entries of one key, because removing an old entry needs no space. Its current value says whether it is held.
+import { isStoreFull } from '../../../messaging/buckets.ts';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { Bucket } from '../../../messaging/ports.ts';
+import { keptRecord, readKept, writeKept } from './kept.ts';
+import { type ActorRecord, decodeRecord } from './record.ts';
+
+const ID: ActorId = { plural: 'reserves', namespace: '', name: 'deletions' };
+export const RESERVE_KEY = keyOf(ID);
+
+const QUOTA_SHARE = 1 / 8;
+const MAX_BYTES = 4 * 2 ** 20;
+/** Without a quota. Enough to delete a few objects if one is set when the bucket has already reached it. */
+const MIN_BYTES = 32 * 2 ** 10;
+const CHUNKS = 16;
+/** The most that an entry takes beyond its padding. */
+const ENTRY_BYTES = 512;
+
+type ReserveStatus = {
+  /** Deletions may use the space, so other writes must not. */
+  readonly released: boolean;
+  readonly padding?: string;
+};
+
+export function isReleased(reserve: ActorRecord | undefined): boolean {
+  return statusIn(reserve)?.released === true;
+}
+
+/** Frees the space. Does nothing in a bucket without a reserve. Errors: those of the store. */
+export async function releaseReserve(bucket: Bucket): Promise<void> {
+  const kept = await readKept(bucket, ID);
+  if (!kept) return;
+  // The release is announced as soon as that fits, so that other writes stop before most of the space is free.
+  for (const { revision } of isReleased(kept.record) ? [] : await bucket.history(RESERVE_KEY)) {
+    await bucket.trim(RESERVE_KEY, revision);
+    try {
+      await write(bucket, { released: true }, kept.revision);
+      break;
+    } catch (error) {
+      if (!isStoreFull(error)) throw error;
+    }
+  }
+  await bucket.trim(RESERVE_KEY, kept.revision - 1);
+}
+
+/**
+ * Sets the space aside if `spareBytes` remain free beside it. Resolves to the revision of the intact reserve, or to
+ * undefined if it does not fit. Errors: those of the store; `STALE_REVISION` if another host changes it meanwhile.
+ */
+export async function holdReserve(bucket: Bucket, spareBytes: number): Promise<number | undefined> {
+  const entries = await bucket.history(RESERVE_KEY);
+  const current = entries.at(-1);
+  const status =
+    current?.operation === 'put' ? statusIn(decodeRecord(current.value, RESERVE_KEY)) : undefined;
+  const wasReleased = status?.released === true;
+  let revision = current?.revision ?? 0;
+  const { sizeBytes, freeBytes } = await bucket.usage();
+  const share = freeBytes === undefined ? MIN_BYTES : (sizeBytes + freeBytes) * QUOTA_SHARE;
+  const bytes = Math.floor(Math.min(MAX_BYTES, share));
+  // A restored backup has no padding, and an interrupted attempt only some.
+  const heldBytes = entries.slice(0, -1).reduce((sum, { value }) => sum + value.length, 0);
+  if (status && !wasReleased && !status.padding && heldBytes >= bytes / 2) return revision;
+  if (freeBytes !== undefined && freeBytes + heldBytes < bytes + (CHUNKS + 1) * ENTRY_BYTES + spareBytes)
+    return undefined;
+  await bucket.trim(RESERVE_KEY, revision - 1);
+  const padding = '.'.repeat(bytes / CHUNKS);
+  for (let chunk = 0; chunk < CHUNKS; chunk += 1)
+    revision = await write(bucket, { released: wasReleased, padding }, revision);
+  return write(bucket, { released: false }, revision);
+}
+
+function statusIn(reserve: ActorRecord | undefined): ReserveStatus | undefined {
+  return reserve?.object.status as ReserveStatus | undefined;
+}
+
+function write(bucket: Bucket, status: ReserveStatus, revision: number): Promise<number> {
+  const object = { apiVersion: 'troupe.dev/v1', kind: 'Reserve', metadata: { name: ID.name }, status };
+  return writeKept(bucket, ID, keptRecord(object), revision);
+}
