@@ -4,6 +4,7 @@
 import { startHost } from '../actors/host.ts';
 import type { HostOptions } from '../actors/kernel/host-options.ts';
 import type { Retention } from '../actors/kernel/store/retention.ts';
+import { checkSameStore } from '../actors/kernel/store/same-store.ts';
 import type { LivenessLimits } from '../actors/node/liveness.ts';
 import type { ServiceRanges } from '../actors/service/settled.ts';
 import type { Clock, Trace } from '../messaging/ports.ts';
@@ -55,6 +56,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
   const given = { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool };
   const ending = new AbortController();
   try {
+    await checkSameStore(world, context.cluster);
     const host = await startHost({
       world,
       cluster: context.cluster,

@@ -2,6 +2,7 @@
 // Troupe and for tests; each host and node has a connection of its own, so that nothing works only locally.
 
 import { type RunningHost, startHost } from '../actors/host.ts';
+import { checkSameStore } from '../actors/kernel/store/same-store.ts';
 import type { View } from '../actors/kernel/store/view.ts';
 import type { Agent } from '../actors/node/agent/agent.ts';
 import type { EmbeddedMachine } from '../daemon/embedded-machine.ts';
@@ -222,6 +223,7 @@ async function startMembers(
     const name = `h${index}`;
     const world = await worldOf(name);
     const isStoreExternal = typeof options.nats === 'object';
+    if (index === 1 && isStoreExternal) await checkSameStore(world, cluster);
     const freeDiskBytes =
       options.nats === 'embedded' ? diskGauge(options.directory!, world.clock) : undefined;
     const start = async (): Promise<void> => {

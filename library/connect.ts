@@ -2,6 +2,7 @@
 
 import { startKindHosts } from '../actors/cluster/custom/kind-hosts.ts';
 import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
+import { checkSameStore, existingObjects } from '../actors/kernel/store/same-store.ts';
 import { serveHostMetrics } from '../actors/kernel/telemetry/host-metrics.ts';
 import { chooseContext } from '../daemon/context.ts';
 import { Client } from '../messaging/client/index.ts';
@@ -54,7 +55,8 @@ export async function connect(options: ConnectOptions = {}): Promise<DashboardCl
  * Joins a running cluster and hosts the actors of these kinds, and of no others. Replicas of the program share the
  * actors. Closing the returned client hands them over.
  *
- * Errors: those of {@link connect}; `CONFLICT` when a CustomResourceDefinition already has the name of a kind.
+ * Errors: those of {@link connect}; `CONFLICT` when a CustomResourceDefinition already has the name of a kind;
+ * `SETUP` when the connection does not reach the cluster's store, as on a leaf node without `jsDomain`.
  *
  * @example
  * ```ts
@@ -74,6 +76,8 @@ export async function hostKinds({
   try {
     // Fails when there is no such cluster, before a bucket is created for it.
     await new Client({ ...world, cluster }).list('crd', { limit: 1 });
+    await existingObjects(world, cluster);
+    await checkSameStore(world, cluster);
     const name = given ?? `service-${world.random.token(8)}`;
     const tracing = await applicationTracing(cluster, world.trace);
     const traced = { ...world, tracer: tracing?.tracerOf(name) };

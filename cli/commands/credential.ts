@@ -1,13 +1,14 @@
 // `troupe credential`: who has joined, until when its credential is good, and taking one back.
+
 import type { Command } from 'commander';
 import { memberOf } from '../../actors/cluster/joining/member.ts';
 import { revokedIn } from '../../actors/cluster/joining/revocation.ts';
 import type { RevokedAt } from '../../actors/cluster/joining/trust-desk.ts';
 import { listKept } from '../../actors/kernel/store/kept.ts';
+import { existingObjects } from '../../actors/kernel/store/same-store.ts';
 import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
 import { askSigner } from '../../daemon/join/signer.ts';
 import type { Bucket } from '../../messaging/ports.ts';
-import { bucketsOf } from '../../messaging/subjects.ts';
 import { humanDuration } from '../../schemas/columns/age.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -75,7 +76,7 @@ function list(session: Session, directory: string, flags: CredentialFlags): Prom
   const format = outputOf(flags.output, ['json']);
   return asAdministrator(session, directory, 'troupe credential', async ({ world, context }) => {
     const now = session.clock.now();
-    const rows = await rowsOf(await world.store.bucket(bucketsOf(context.cluster).objects), now);
+    const rows = await rowsOf(await existingObjects(world, context.cluster), now);
     if (format === 'json') {
       const shown = rows.map(({ expiresAt, ...row }) => ({ ...row, expires: timestamp(expiresAt) }));
       return session.print(JSON.stringify(shown, null, 2));

@@ -1,11 +1,12 @@
 // `troupe token`: tokens by which other machines join. Made from any machine of an administrator; the secret is shown
 // once.
+
 import type { Command } from 'commander';
 import type { JoinRole, Token } from '../../actors/cluster/joining/token.ts';
+import { existingObjects } from '../../actors/kernel/store/same-store.ts';
 import type { ConnectedWorld } from '../../daemon/connect.ts';
 import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';
 import { createToken, deleteToken, listTokens } from '../../daemon/join/tokens.ts';
-import { bucketsOf } from '../../messaging/subjects.ts';
 import { humanDuration } from '../../schemas/columns/age.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -63,8 +64,7 @@ export const command: CommandDefinition<TokenFlags> = {
   },
 };
 
-const objectsOf = ({ world, context }: ConnectedWorld) =>
-  world.store.bucket(bucketsOf(context.cluster).objects);
+const objectsOf = ({ world, context }: ConnectedWorld) => existingObjects(world, context.cluster);
 
 async function create(session: Session, flags: TokenFlags, connected: ConnectedWorld): Promise<void> {
   const now = session.clock.now();

@@ -3,12 +3,26 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect as dial, type NatsConnection } from '@nats-io/transport-node';
+import * as t from 'io-ts';
+import { createMachine } from 'xstate';
 import { streamChecks } from '../../cli/doctor/stream-checks.ts';
+import { saveContext } from '../../daemon/context.ts';
+import { runHost } from '../../daemon/host-process.ts';
 import { freePort } from '../../daemon/nats-server/process.ts';
-import { connect, connectNats, silentTrace, startCluster, systemClock, systemRandom } from '../../index.ts';
+import {
+  connect,
+  connectNats,
+  defineKind,
+  hostKinds,
+  silentTrace,
+  startCluster,
+  systemClock,
+  systemRandom,
+} from '../../index.ts';
 import { decode, encode } from '../../messaging/envelope.ts';
 import type { NatsSettings } from '../../messaging/nats/settings.ts';
 import type { StreamInfo } from '../../messaging/nats/stream-api.ts';
+import { clock } from '../conformance/worlds.ts';
 import { expectPodRuns, JETSTREAM, userNats } from '../support/user-nats.ts';
 
 const MIB = 1_048_576;
@@ -76,6 +90,44 @@ describe('a stream on the subjects of the cluster', () => {
     const found = expect.stringMatching(verdict === 'ok' ? /^none/ : /"AUDIT".*Secrets/);
     expect(await streamChecks(world.bus, 'dev')).toMatchObject([{ verdict, found }]);
   });
+});
+
+test('a process on a leaf node neither creates nor uses a second store for a running cluster', async () => {
+  await using hub = await userNats(
+    'jetstream { store_dir: store, domain: hub }\nleafnodes { host: "127.0.0.1", port: -1 }',
+  );
+  const remote = await hub.logged(/leafnode connections on (\S+)\n/);
+  await using leaf = await userNats(
+    `jetstream { store_dir: store, domain: edge }\nleafnodes { remotes: [{ url: "nats://${remote}" }] }`,
+  );
+  const Lamp = defineKind({
+    group: 'example.dev',
+    version: 'v1',
+    kind: 'Lamp',
+    spec: t.type({}),
+    machine: createMachine({}),
+  });
+  const atEdge = { servers: leaf.url, cluster: 'used', definitions: [Lamp] };
+  const expectRefusals = async (cluster: string, message: RegExp) => {
+    const refusal = { code: 'SETUP', message: expect.stringMatching(message) };
+    await expect(hostKinds({ ...atEdge, cluster })).rejects.toMatchObject(refusal);
+    await expect(startCluster({ nats: { servers: leaf.url }, cluster })).rejects.toMatchObject(refusal);
+    const contextFile = join(leaf.directory, 'context.json');
+    await saveContext(contextFile, { cluster, server: leaf.url });
+    const host = { name: 'edge', contextFile, clock, trace: silentTrace, signal: AbortSignal.abort() };
+    await expect(runHost(host)).rejects.toMatchObject(refusal);
+  };
+  await using _fresh = await startCluster({ nats: { servers: hub.url }, cluster: 'fresh', nodes: 0 });
+  await expectRefusals('fresh', /has no bucket "troupe_fresh".*--js-domain/);
+  await using atLeaf = await dial({ servers: leaf.url });
+  expect(await api(atLeaf, 'STREAM.NAMES')).toMatchObject({ total: 0 });
+
+  await (await startCluster({ nats: { servers: leaf.url }, cluster: 'used', nodes: 0 })).close();
+  await using used = await startCluster({ nats: { servers: hub.url }, cluster: 'used', nodes: 0 });
+  await expectRefusals('used', /is not the one that its hosts use.*--js-domain/);
+  await using service = await hostKinds({ ...atEdge, jsDomain: 'hub' });
+  await service.actor(Lamp, 'desk').apply({});
+  expect(await used.actor(Lamp, 'desk').get()).toMatchObject({ metadata: { name: 'desk' } });
 });
 
 test('a cluster on a leaf node stores its objects in the domain of the hub', async () => {
