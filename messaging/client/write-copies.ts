@@ -61,7 +61,9 @@ export class WriteCopies {
   conclude(error: unknown): unknown {
     if (!(error instanceof TroupeError)) return error;
     if (isFinal(error)) return withoutFinal(error);
-    return this.open > 0 && isNotApplied(error) ? unknownOutcome(error) : error;
+    if (this.open > 0 && isNotApplied(error)) return unknownOutcome(error);
+    // A stale stamp is no verdict on the request, and the caller's next attempt gets a new one.
+    return staleStampRevision(error) === undefined ? error : new TroupeError('UNAVAILABLE', error.message);
   }
 
   end(): void {
