@@ -1,6 +1,7 @@
 // The `request-outcomes` invariant: runs the history workload during a scenario, and checks its history afterwards.
 import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
+import type { Random } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { libraryClient } from '../history/api-client.ts';
 import { checkHistory, summarize } from '../history/check.ts';
@@ -9,8 +10,6 @@ import { Workload } from '../history/workload.ts';
 import type { InvariantSpec, Scenario } from '../scenarios/scenario.ts';
 import type { RunResult, Seed } from './result.ts';
 import type { LabWorld } from './world.ts';
-
-const CLIENTS = ['(caller-1)', '(caller-2)'];
 
 type Spec = InvariantSpec & { readonly type: 'request-outcomes' };
 
@@ -38,14 +37,11 @@ export async function withRequestOutcomes<Outcome extends Pick<RunResult, 'endMs
   const { client, clock } = world;
   const metadata = { generateName: 'troupe-history-' };
   const namespace = (await client.create({ apiVersion: 'v1', kind: 'Namespace', metadata })).metadata.name;
-  const clients = CLIENTS.map((name) => libraryClient(name, world.newClient?.(name) ?? client));
-  const workload = new Workload({
-    ...spec,
-    clients,
-    namespace,
-    clock,
-    random: seededRandom(seed).fork('history'),
-  });
+  const random = seededRandom(seed).fork('history');
+  const clientOf = (name: string, ids?: Random) =>
+    libraryClient(name, world.newClient?.(name) ?? client, ids);
+  const clients = [clientOf('(caller-1)'), clientOf('(caller-2)', random.fork('ids'))];
+  const workload = new Workload({ ...spec, clients, namespace, clock, random });
   const stop = (): void => workload.stop();
   signal?.addEventListener('abort', stop);
   try {

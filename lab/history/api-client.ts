@@ -1,6 +1,7 @@
 // The workload's access to a cluster, and its implementation on the library.
 import type { Client, WatchEvent } from '../../messaging/client/index.ts';
 import type { ActorId } from '../../messaging/identity.ts';
+import type { Random } from '../../messaging/ports.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PatchVerb, Verb } from './history.ts';
 
@@ -24,27 +25,31 @@ export interface ApiClient {
   watch(id: ActorId, resourceVersion: string, signal: AbortSignal): AsyncIterable<WatchEvent>;
 }
 
-export function libraryClient(name: string, client: Client): ApiClient {
+/** With `ids`, half of the writes carry a request ID of the caller's own. */
+export function libraryClient(name: string, client: Client, ids?: Random): ApiClient {
   const { door } = client;
   return {
     name,
     sendsEvents: true,
     async request(verb, id, body) {
       const path = `${id.namespace}/${id.name}`;
+      const options = ids?.below(2) ? { requestId: ids.uuid() } : {};
       switch (verb) {
+        case 'get':
+          return (await door.ask(verb, id)).value;
         case 'list':
           return (await door.list(id, { labelSelector: LABEL })).list;
         case 'replace':
-          return client.replace(body as KubeObject);
+          return client.replace(body as KubeObject, options);
         case 'delete':
-          return client.delete(id.plural, path);
+          return client.delete(id.plural, path, options);
         case 'merge-patch':
-          return client.patch(id.plural, path, body!);
+          return client.patch(id.plural, path, body!, options);
         case 'json-patch':
         case 'strategic-patch':
-          return (await door.patch(id, { patch: body, type: PATCH_TYPES[verb] })).value;
+          return (await door.patch(id, { patch: body, type: PATCH_TYPES[verb], options })).value;
         default:
-          return (await door.ask(verb, id, { body })).value;
+          return (await door.ask(verb, id, { body, options })).value;
       }
     },
     watch: (id, resourceVersion, signal) =>

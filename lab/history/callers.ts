@@ -14,6 +14,9 @@ export const HOT_KEYS: readonly Target[] = ['configmaps', 'secrets', COUNTERS].m
 /** Only one caller writes it, so a precondition that it makes true stays true until its next round. */
 export const GATE: Target = { plural: 'configmaps', name: 'gate' };
 
+/** Only two callers write it, with compare-and-set, which seldom wins on a hot key. */
+export const CONTESTED: Target = { plural: 'configmaps', name: 'contested' };
+
 export class Callers {
   readonly #recorder: Recorder;
   readonly #clients: readonly ApiClient[];
@@ -31,12 +34,15 @@ export class Callers {
     const verb = this.#pick<Verb>(
       isCounter ? ['send', 'ask'] : ['merge-patch', 'json-patch', 'strategic-patch', 'replace'],
     );
-    if (verb !== 'replace') return void (await this.#request(verb, target));
-    const [base] = (await this.#request('get', target)).objects;
-    if (base) await this.#request(verb, target, { base });
+    await (verb === 'replace' ? this.compareAndSet(target) : this.#request(verb, target));
   }
 
-  /** Reads while the callers write, and right after a write of its own, mostly through another client. */
+  async compareAndSet(target: Target): Promise<void> {
+    const [base] = (await this.#request('get', target)).objects;
+    if (base) await this.#request('replace', target, { base });
+  }
+
+  /** Reads right after a write of its own, often through another client. */
   async read(target: Target): Promise<void> {
     await this.write(target);
     await Promise.all([this.#request('get', target), this.#request('list', { ...target, name: '' })]);

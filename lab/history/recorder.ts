@@ -94,8 +94,11 @@ function successOf(verb: Verb, value: unknown): Reply {
       const { metadata, items } = value as ObjectList;
       return { status: 200, objects: items.map(versionOf), revision: Number(metadata.resourceVersion) };
     }
-    case 'delete':
-      return { status: 200, objects: [], deletedUid: (value as Status).details?.uid as string | undefined };
+    case 'delete': {
+      // The reply is the last state of the object, or a Status.
+      const { metadata, details } = value as KubeObject & Pick<Status, 'details'>;
+      return { status: 200, objects: [], deletedUid: metadata.uid ?? (details?.uid as string | undefined) };
+    }
     case 'send':
       return { status: 200, objects: [] };
     default:

@@ -3,7 +3,7 @@ import { sharedEnding } from '../../messaging/ending.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { ApiClient } from './api-client.ts';
-import { Callers, GATE, HOT_KEYS } from './callers.ts';
+import { Callers, CONTESTED, GATE, HOT_KEYS } from './callers.ts';
 import { COUNTERS } from './counter-machine.ts';
 import { type History, hasSucceeded, keyOf, type Operation, type Watch } from './history.ts';
 import { positionOf, Recorder, type Target } from './recorder.ts';
@@ -48,7 +48,7 @@ export class Workload {
   /** Creates the objects, and starts the watchers and callers. Errors: `UNAVAILABLE`. */
   async start(): Promise<void> {
     const { clients } = this.#options;
-    for (const target of [...HOT_KEYS, GATE]) {
+    for (const target of [...HOT_KEYS, CONTESTED, GATE]) {
       const create = () => this.#recorder.request(clients[0]!, 'create', target);
       const last = await this.#repeat(create, (one) => hasSucceeded(one) || one.status === 409);
       if (!hasSucceeded(last) && last.status !== 409)
@@ -90,6 +90,8 @@ export class Workload {
         this.#call(`writer ${index} of ${hot.plural}`, () => this.#callers.write(hot));
       for (const [index, name] of RECREATED.entries())
         this.#call(`creator ${index}`, () => this.#callers.recreate(name));
+      for (const rival of ['first', 'second'])
+        this.#call(`${rival} rival`, () => this.#callers.compareAndSet(CONTESTED));
       this.#call('refused', () => this.#callers.refuse());
     }
   }

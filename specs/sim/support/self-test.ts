@@ -1,5 +1,5 @@
 // One seed against Troupe itself: a drawn set of workloads, user steps and faults of every type, with client watches
-// and with the kernel's invariants on every commit. Whatever happens, everything must converge.
+// with the kernel's invariants on every commit, and with the history checker. Whatever happens, everything must converge.
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import { Order } from '../../../examples/kinds/order.ts';
 import { hasCondition } from '../../../lab/engine/objects.ts';
@@ -147,6 +147,13 @@ function drawFaults(random: Random): object[] {
   ];
 }
 
+/** Mostly small, since the cost of a seed grows with its requests. */
+function drawCallers(random: Random): object {
+  const share = random.next();
+  if (share < 0.02) return { callers: 200, interval: '20s' };
+  return { callers: share < 0.1 ? 20 : 1 + random.below(4), interval: '15s' };
+}
+
 const OUTCOMES = [
   always(
     'a Job counts each success once',
@@ -179,7 +186,10 @@ export async function selfTest(seed: number): Promise<{ failure?: string; world:
       { type: 'random', count: 3 + random.below(6), steps: drawFaults(random) },
       { type: 'random', count: 2, steps: workloads.flatMap((one) => one.steps) },
     ],
-    invariants: [{ type: 'converges', within: '20m' }],
+    invariants: [
+      { type: 'converges', within: '20m' },
+      { type: 'request-outcomes', ...drawCallers(random.fork('callers')) },
+    ],
   } as ScenarioSpec);
   const world = new CheckedWorld(scenario, seed, objects.some(({ kind }) => kind === 'Order') ? [Order] : []);
   try {

@@ -1,0 +1,50 @@
+// The `request-outcomes` invariant holds with 200 callers and stalled hosts, and finds each planted bug.
+import { PLANTED_OUTCOMES } from './support/planted-outcomes.ts';
+import { run } from './support/scenarios.ts';
+
+const SMALL = {
+  cluster: { nodes: 1, hosts: 2 },
+  duration: '10s',
+  invariants: [{ type: 'request-outcomes', callers: 8, interval: '2s' }],
+};
+
+test('a run without a planted bug passes', async () => {
+  expect((await run([], SMALL)).violation).toBeUndefined();
+});
+
+test.each(PLANTED_OUTCOMES)('planted bug: $name', async ({ plant, noticed }) => {
+  const { remove } = plant();
+  try {
+    const { violation } = await run([], SMALL);
+    expect(violation).toMatchObject({
+      invariant: 'request-outcomes',
+      message: expect.stringContaining(`${noticed}: `),
+    });
+  } finally {
+    remove();
+  }
+});
+
+test('200 callers get one outcome each while hosts stall and crash and messages are duplicated', async () => {
+  const { explanation, steps } = await run([], {
+    cluster: { nodes: 1, hosts: 2 },
+    duration: '24s',
+    faults: [
+      { type: 'host-pause', target: 'h1', at: '2s', duration: '2200ms' },
+      { type: 'host-pause', target: 'h2', at: '6s', duration: '8s' },
+      { type: 'host-crash', target: 'h1', at: '17s', duration: '3s' },
+      { type: 'message-duplication', percent: 10, duration: '20s' },
+      { type: 'write-ack-loss', percent: 2, duration: '20s' },
+    ],
+    invariants: [{ type: 'request-outcomes', callers: 200, interval: '4s' }],
+  });
+  expect(explanation).toEqual([]);
+  expect(steps.filter(({ hits }) => hits === 0)).toEqual([]);
+});
+
+test('a scenario can have the invariant only once', () => {
+  const invariants = [...SMALL.invariants, ...SMALL.invariants];
+  expect(() => run([], { invariants })).toThrow(
+    'spec.invariants[1].type: Duplicate value: "request-outcomes"',
+  );
+});
