@@ -1,0 +1,41 @@
+// One replica of the service that hosts the counters, as a child process.
+import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+
+const HOOK = join(import.meta.dirname, '../typescript-hook.cjs');
+const SCRIPT = join(import.meta.dirname, 'counter-main.ts');
+
+export class CounterService implements AsyncDisposable {
+  readonly #args: readonly string[];
+  #child: ChildProcess | undefined;
+
+  constructor(name: string, contextFile: string) {
+    this.#args = [name, contextFile];
+  }
+
+  /** Resolves when it serves. It resumes a paused process, and does nothing to a running one. */
+  async start(): Promise<void> {
+    if (this.#child?.kill('SIGCONT')) return;
+    const child = fork(HOOK, [SCRIPT, ...this.#args]);
+    this.#child = child;
+    await new Promise((resolve, reject) => {
+      child
+        .once('message', resolve)
+        .once('exit', (code) => reject(new Error(`${this.#args[0]} exited with ${code}`)));
+    });
+  }
+
+  pause(): void {
+    this.#child?.kill('SIGSTOP');
+  }
+
+  async kill(): Promise<void> {
+    if (this.#child?.kill('SIGKILL')) await once(this.#child, 'exit');
+    this.#child = undefined;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.kill();
+  }
+}
