@@ -14,8 +14,11 @@ export interface Stamp {
   readonly isRetry: boolean;
 }
 
-/** How the copies of a request are recognised: by a stamp, or by the caller's own `Troupe-Id`. */
-export type Identity = Stamp | 'key';
+/**
+ * How the copies of a request are recognised: by a stamp, or by its `Troupe-Id`. That is a client's own `key`, or one
+ * that an `effect` derives from its actor's state. An effect repeats a refused request under the same ID.
+ */
+export type Identity = Stamp | 'key' | 'effect';
 
 /** One numbered request. */
 export interface Ticket {
@@ -78,5 +81,5 @@ export function parseStamp(text: string): Stamp {
 
 /** True if the request can have other copies, so that even a refusal must be stored to be final. */
 export function hasCopies(identity: Identity | undefined): boolean {
-  return identity === 'key' || identity?.isRetry === true;
+  return typeof identity === 'object' ? identity.isRetry : identity === 'key';
 }

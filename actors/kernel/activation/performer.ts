@@ -129,7 +129,7 @@ export class Performer {
       cluster: this.options.cluster,
       view: this.options.view,
       ask: (to, event, how) => {
-        const identity = how?.id === undefined || asksDryRun(how.options) ? undefined : 'key';
+        const identity = how?.id === undefined || asksDryRun(how.options) ? undefined : 'effect';
         return this.options.asking.askBetween(id, to, event, { ...sender, ...how, identity });
       },
       askNode: (node, verb, body, how) => {

@@ -1,7 +1,7 @@
 // Keeps one activation from applying a request twice: looks a request up in the table of outcomes, and enters it.
 import { HEADER } from '../../../messaging/envelope.ts';
 import { asFinal } from '../../../messaging/outcome.ts';
-import { hasCopies } from '../../../messaging/session.ts';
+import { hasCopies, type Identity } from '../../../messaging/session.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type CurrentRequest, outcomeOf, requestEntry } from '../store/outcomes.ts';
 import { Recent } from '../store/recent.ts';
@@ -11,6 +11,8 @@ import type { HeldRecord } from './held-record.ts';
 import type { Answer, Mail } from './mailbox.ts';
 import { repeatedReply, storedRefusal, storedReply } from './repeated-requests.ts';
 
+/** An actor repeats a creation after any outage of its host, and must not bring back what was deleted meanwhile. */
+const CREATION_WINDOW_MS = 3_600_000;
 const UNSTORED_BYTES = 1024 * 1024;
 const ENTRY_BYTES = 64;
 
@@ -32,19 +34,25 @@ export class Requests {
   earlierReply(mail: Mail): Answer | Promise<Answer> | undefined {
     const { identity, id } = mail;
     const { actor, host } = this;
-    if (!identity) {
-      // Other messages carry state. Only an immediate repetition is recognised, and a later one does no harm.
-      const { now } = this.held;
-      if (now?.record.actor.applied !== id) return undefined;
-      return storedReply(actor.definition, mail, now.record, now.revision);
-    }
+    const { now } = this.held;
+    // Other messages carry state. Only an immediate repetition is recognised, and a later one does no harm.
+    const storedId = identity
+      ? isEffectCreation(mail) && now?.record.actor.createdBy
+      : now?.record.actor.applied;
+    if (storedId === id) return storedReply(actor.definition, mail, now!.record, now!.revision);
+    if (!identity) return undefined;
     const outcome = outcomeOf(this.held.outcomes, identity, {
       id,
       key: actor.key,
       nowMs: host.world.clock.now(),
     });
+    if (outcome && isEffectCreation(mail))
+      throw new TroupeError(
+        'CONFLICT',
+        `"${actor.key}" was created by this request and has since been deleted`,
+      );
     if (outcome) return repeatedReply(host, actor, mail, outcome);
-    if (!hasCopies(identity) && unstoredByHost.get(host)?.has(id))
+    if (isOnlyCopy(identity) && unstoredByHost.get(host)?.has(id))
       throw new TroupeError('TIMEOUT', `this request to "${actor.key}" was answered already`);
     return undefined;
   }
@@ -52,8 +60,9 @@ export class Requests {
   /** What the commit of a decision stores about its message; undefined if that is no request. */
   entryFor(mail: Mail, { headers }: Pick<Decision, 'headers'>): CurrentRequest | undefined {
     if (!isRequest(mail, this.actor.definition)) return undefined;
+    const windowMs = isEffectCreation(mail) ? CREATION_WINDOW_MS : undefined;
     const reply = { result: headers?.[HEADER.result], warning: headers?.[HEADER.warning] };
-    return Object.assign(requestEntry(mail.identity, mail.id, this.host.world.clock.now()), reply);
+    return Object.assign(requestEntry(mail.identity, mail.id, this.host.world.clock.now(), windowMs), reply);
   }
 
   /** Returns the refusal to answer with. Errors: those of a commit. */
@@ -73,12 +82,12 @@ export class Requests {
   /** Commits the outcome alone, if the request has other copies. The object and its resourceVersion stay. */
   private async close(mail: Mail, entry: () => CurrentRequest | undefined): Promise<boolean> {
     const { held, host } = this;
-    if (!hasCopies(mail.identity)) {
+    if (isOnlyCopy(mail.identity)) {
       const unstored = unstoredByHost.get(host) ?? new Recent<true>(UNSTORED_BYTES);
       unstoredByHost.set(host, unstored);
       unstored.set(mail.id, true, mail.id.length + ENTRY_BYTES);
-      return false;
     }
+    if (!hasCopies(mail.identity)) return false;
     const request = { ...entry(), isOutcomeOnly: true } as const;
     const before = held.now?.record;
     const actor = before && { ...before.actor, applied: mail.id, user: undefined, traceparent: undefined };
@@ -88,4 +97,12 @@ export class Requests {
     host.committed(this.actor, record, revision);
     return true;
   }
+}
+
+function isOnlyCopy(identity: Identity | undefined): boolean {
+  return typeof identity === 'object' && !identity.isRetry;
+}
+
+function isEffectCreation({ identity, event }: Mail): boolean {
+  return identity === 'effect' && event.type === 'object.create';
 }

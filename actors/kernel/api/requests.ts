@@ -45,9 +45,9 @@ export function idOf(headers: Headers): string | undefined {
  * Errors: `BAD_REQUEST`.
  */
 export function identityOf(headers: Headers): Identity | undefined {
-  const session = headers[HEADER.session];
-  if (headers[HEADER.id]) return !session || session === 'key' ? 'key' : parseStamp(session);
-  if (session) throw new TroupeError('BAD_REQUEST', `header ${HEADER.session} needs ${HEADER.id}`);
+  const session = headers[HEADER.session] || 'key';
+  if (headers[HEADER.id]) return session === 'key' || session === 'effect' ? session : parseStamp(session);
+  if (session !== 'key') throw new TroupeError('BAD_REQUEST', `header ${HEADER.session} needs ${HEADER.id}`);
   return undefined;
 }
 

@@ -5,7 +5,7 @@ import { answerOf, decode, encode, HEADER } from '../../../messaging/envelope.ts
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import { isFinal, isNotApplied, staleStampRevision, unknownOutcome } from '../../../messaging/outcome.ts';
 import type { Bus, Clock, Headers, Message } from '../../../messaging/ports.ts';
-import { type Identity, Session, type Stamp, stampHeader } from '../../../messaging/session.ts';
+import { hasCopies, type Identity, Session, type Stamp, stampHeader } from '../../../messaging/session.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { userHeader } from '../../../messaging/user-header.ts';
 import { asksDryRun } from '../../../messaging/verb-options.ts';
@@ -93,7 +93,7 @@ export class Router {
       );
       return { value: answerOf(message), headers: message.headers };
     } catch (error) {
-      if (!(error instanceof TroupeError) || isFinal(error) || !(identity || ticket)) throw error;
+      if (!(error instanceof TroupeError) || isFinal(error) || !(hasCopies(identity) || stamp)) throw error;
       if (attempts.isUnsure && isNotApplied(error)) throw unknownOutcome(error);
       const isBehind = ticket && staleStampRevision(error) !== undefined;
       throw isBehind
@@ -124,7 +124,7 @@ export class Router {
       [HEADER.id]: sender.id ?? newId(),
       [HEADER.from]: sender.from,
     };
-    if (sender.identity === 'key') headers[HEADER.session] = 'key';
+    if (typeof sender.identity === 'string') headers[HEADER.session] = sender.identity;
     if (sender.fence !== undefined) headers[HEADER.fence] = String(sender.fence);
     if (sender.epoch !== undefined) headers[HEADER.epoch] = String(sender.epoch);
     if (sender.traceparent) headers[HEADER.traceparent] = sender.traceparent;

@@ -57,10 +57,15 @@ export interface Outcome {
 }
 
 /** Identifies a request in {@link CurrentRequest}. */
-export function requestEntry(identity: Identity | undefined, id: string, nowMs: number): CurrentRequest {
+export function requestEntry(
+  identity: Identity | undefined,
+  id: string,
+  nowMs: number,
+  windowMs = OUTCOME_WINDOW_MS,
+): CurrentRequest {
   if (identity === undefined) return {};
-  const until = nowMs + OUTCOME_WINDOW_MS;
-  if (identity === 'key')
+  const until = nowMs + windowMs;
+  if (typeof identity === 'string')
     return { key: digestOf(id), until: Math.ceil(until / KEY_PERIOD_MS) * KEY_PERIOD_MS };
   return { stamp: [identity.session, identity.sequence, identity.floor], until };
 }
@@ -116,7 +121,8 @@ export function outcomeOf(
   identity: Identity,
   { id, key, nowMs }: { readonly id: string; readonly key: string; readonly nowMs: number },
 ): Outcome | undefined {
-  const value = identity === 'key' ? findKey(table, id, key, nowMs) : findStamp(table, identity, key);
+  const value =
+    typeof identity === 'string' ? findKey(table, id, key, nowMs) : findStamp(table, identity, key);
   return value === undefined ? undefined : { revision: Math.abs(value), isRefusal: value < 0 };
 }
 

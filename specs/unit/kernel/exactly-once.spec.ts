@@ -296,6 +296,27 @@ describe("a caller's own request ID", () => {
   });
 });
 
+test("an effect's own ID is retried after a refusal, and does not create a deleted object again", async () => {
+  const world = new KernelWorld();
+  const host = await world.host('h1');
+  const client = world.client();
+  const id = { plural: 'configmaps', namespace: 'default', name: 'm' };
+  const create = (data: object) => {
+    const sender = { from: 'jobs.default.j', id: 'uid/m', identity: 'effect' } as const;
+    return world.clock.until(
+      codeOf(host.kernel.router.ask(id, { type: 'object.create', body: map('m', data) }, sender)),
+    );
+  };
+  expect([await create({ 'bad key': '' }), await create({}), await create({})]).toEqual([
+    'INVALID',
+    'ok',
+    'ok',
+  ]);
+  await world.clock.until(client.delete('configmaps', 'm'));
+  await world.clock.advance(2 * OUTCOME_WINDOW_MS);
+  expect(await create({})).toBe('CONFLICT');
+});
+
 test('400 events for one actor are each applied once while messages are lost and a host crashes', async () => {
   const add = assign({ count: ({ context }: any) => context.count + 1 });
   const Counter = defineKind({
