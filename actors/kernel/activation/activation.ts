@@ -44,7 +44,7 @@ import { Fences } from './fences.ts';
 import { HeldRecord } from './held-record.ts';
 import { type Mail, Mailbox } from './mailbox.ts';
 import { quarantined } from './quarantine.ts';
-import { Requests } from './requests.ts';
+import { awaitsOutcome, Requests } from './requests.ts';
 import { LostCommit, moved, unstored } from './retry-errors.ts';
 import { Supervision } from './supervision.ts';
 
@@ -192,11 +192,13 @@ export class Activation {
         : this.decide(mail);
     } catch (error) {
       if (!(error instanceof TroupeError)) return !(await this.judge(mail, tellable(this.definition, error)));
-      throw isRefusal(error) && mail.identity ? await this.write(() => requests.refused(mail, error)) : error;
+      throw isRefusal(error) && awaitsOutcome(mail)
+        ? await this.write(() => requests.refused(mail, error))
+        : error;
     }
     if (decision.record) this.follow(mail, decision, await this.commit(mail, decision));
     else {
-      if (mail.identity) await this.write(() => requests.unchanged(mail, decision));
+      if (awaitsOutcome(mail)) await this.write(() => requests.unchanged(mail, decision));
       this.answerUnchanged(mail, decision);
     }
     return true;

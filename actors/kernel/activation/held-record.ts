@@ -2,13 +2,14 @@
 // writes by compare-and-set and forgets; what is to be written it is told. Nothing here is true because it is held: the
 // next compare-and-set tells.
 
-import { MAX_MARKER_BYTES } from '../../../messaging/buckets.ts';
+import { MAX_MARKER_BYTES, staleRevision } from '../../../messaging/buckets.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Entry } from '../../../messaging/ports.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import { downgraded, newestVersion, upgraded, versionOf } from '../registry/versions.ts';
 import { MARK_KEY, markIn } from '../store/compaction-mark.ts';
+import { withoutLeader } from '../store/freshness.ts';
 import { type CurrentRequest, committed, fromRequestIds, type Outcomes, pruned } from '../store/outcomes.ts';
 import {
   type ActorRecord,
@@ -107,6 +108,13 @@ export class HeldRecord {
     this.follow(undefined, 0);
     this.outcomes = this.compactedOutcomes();
     return true;
+  }
+
+  /** Checks with a quorum that the record in memory is current. Errors: `STALE_REVISION`, `UNAVAILABLE`. */
+  async confirm(): Promise<void> {
+    const { bucket } = this.host;
+    const { revision = 0 } = (await bucket.get(this.key, { confirmed: true }).catch(withoutLeader)) ?? {};
+    if (revision !== this.revision) throw staleRevision(bucket.name, this.key, this.revision, revision);
   }
 
   /** The record to store next. An unchanged object keeps its resourceVersion. */

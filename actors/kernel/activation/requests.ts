@@ -19,6 +19,11 @@ const ENTRY_BYTES = 64;
 /** For each host, the only copies that it answered without a commit. NATS never duplicates one, but a lab can. */
 const unstoredByHost = new WeakMap<ActivationHost, Recent<true>>();
 
+/** True if even a reply without a commit must be final and current. */
+export function awaitsOutcome({ identity, from }: Mail): boolean {
+  return identity !== undefined || from === 'api';
+}
+
 export class Requests {
   private readonly actor: ActiveActor;
   private readonly held: HeldRecord;
@@ -82,6 +87,8 @@ export class Requests {
   /** Commits the outcome alone, if the request has other copies. The object and its resourceVersion stay. */
   private async close(mail: Mail, entry: () => CurrentRequest | undefined): Promise<boolean> {
     const { held, host } = this;
+    // Without a commit, nothing else shows that this host is not on the minority side of a partition.
+    if (mail.from === 'api' && !hasCopies(mail.identity)) await held.confirm();
     if (isOnlyCopy(mail.identity)) {
       const unstored = unstoredByHost.get(host) ?? new Recent<true>(UNSTORED_BYTES);
       unstoredByHost.set(host, unstored);

@@ -199,6 +199,19 @@ test('a write that is stored after its timeout is acknowledged, not decided agai
   expect((await run(client.history('configmaps', 'm'))).changes).toHaveLength(2);
 });
 
+test('a patch that seems to change nothing is not acknowledged from an outdated record', async () => {
+  const { world, client, run } = await started();
+  await run(client.create(map('m', { v: '1' })));
+  // The host's view lags, as on the minority side, while another owner changes the object.
+  world.network.faults = { onWatch: () => ({ delayMs: 2_000 }) };
+  const bucket = await world.network.store('rival').bucket('troupe_spec');
+  const { key, value, revision } = (await run(bucket.get('configmaps.default.m')))!;
+  const { object, actor } = decode(value) as any;
+  await run(bucket.update(key, encode({ object: { ...object, data: { v: '2' } }, actor }), revision));
+  await run(client.patch('configmaps', 'm', { data: { v: '1' } }));
+  expect((decode((await run(bucket.get(key)))!.value) as any).object.data).toEqual({ v: '1' });
+});
+
 test('200 concurrent JSON and strategic patches each take one request', async () => {
   const { world, client, run } = await started();
   await run(client.create(map('m', { first: 'x' })));
