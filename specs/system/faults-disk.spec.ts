@@ -35,13 +35,13 @@ test('a store recovers from a full disk, and down leaves an empty disk', async (
     const { bavail, bsize } = await statfs(DIRECTORY);
     await program('fallocate', ['-l', String(bavail * bsize - bytes), fill]);
   };
-  await leaveFree(12 * MIB);
+  await leaveFree(4 * MIB);
   expect(await troupe(['up', '--detach', ...flags])).toMatchObject({ code: 0 });
   const ask = (...args: string[]) => troupe(['--context-file', placeOf(DIRECTORY).context, ...args]);
   try {
     expect(await ask('create', 'configmap', 'kept', '--from-literal=a=1')).toMatchObject({ code: 0 });
     expect(await ask('create', 'configmap', 'deleted')).toMatchObject({ code: 0 });
-    await leaveFree(4 * MIB);
+    await leaveFree(1.5 * MIB);
     expect(await ask('create', 'configmap', 'refused')).toMatchObject({
       code: 1,
       stderr: expect.stringContaining('the store is full: the disk of the state directory'),

@@ -18,7 +18,7 @@ const WAIT_MS = 1_500;
 /** The index of the history is reused by writes that follow within this time. */
 const INDEX_MS = 60_000;
 /** nats-server cannot write again after its disk was full, so writes stop earlier, and deletions just in time. */
-const MIN_DISK_BYTES = 8 * 2 ** 20;
+const MIN_DISK_BYTES = 2 * 2 ** 20;
 const MIN_DISK_BYTES_TO_DELETE = 2 ** 19;
 
 export interface StoreSpaceOptions
@@ -81,7 +81,7 @@ class StoreSpace {
   /** `value` is undefined for a deletion. `send` is repeated only after a rejection that proves it stored nothing. */
   private write(key: string, value: Uint8Array | undefined, send: () => Promise<number>): Promise<number> {
     if (key === MARK_KEY) return send();
-    if (this.isReserveInUse || this.freeDiskBytes < MIN_DISK_BYTES + (value?.length ?? 0))
+    if (this.isReserveInUse || this.freeDiskBytes < diskBytesFor(value?.length ?? 0))
       return this.writeWhenFull(key, value, send);
     return send().catch((error) => {
       if (!isStoreFull(error)) throw error;
@@ -97,7 +97,7 @@ class StoreSpace {
     const bytes = value?.length ?? 0;
     if (value && !this.freesSpace(key, value)) {
       await this.removeHistory();
-      this.checkDisk(MIN_DISK_BYTES + bytes);
+      this.checkDisk(diskBytesFor(bytes));
       if (this.isReserveInUse) await this.hold(bytes);
       if (!this.isReserveInUse) return send();
       throw storeFull(
@@ -198,4 +198,9 @@ class StoreSpace {
     done.abort();
     if (isLate) throw new TroupeError('UNAVAILABLE', `the store is short of space: waiting to ${name}`);
   }
+}
+
+/** Large values stop first: several may be in flight, and a cluster needs its small writes to start. */
+function diskBytesFor(valueBytes: number): number {
+  return MIN_DISK_BYTES + 8 * valueBytes;
 }
