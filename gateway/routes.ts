@@ -46,10 +46,6 @@ export function routesOf(world: WatchWorld, aggregation: Aggregation, telemetry:
       () => Promise.reject(methodNotAllowed()),
     );
   };
-  const found = (value: object | undefined) => {
-    if (value) return { value };
-    throw unserved();
-  };
   const probes = { healthz: () => LIVE, livez: () => LIVE, readyz: readinessProbe(world.client) };
   for (const [name, probe] of Object.entries(probes)) {
     const health: Route = async ({ query }, { check }) => healthAnswer(name, await probe(), query, check);
@@ -104,6 +100,11 @@ export function routesOf(world: WatchWorld, aggregation: Aggregation, telemetry:
     if (!route) throw unserved();
     return (route.store as Route)(asked, route.params);
   });
+}
+
+function found(value: object | undefined): Answer {
+  if (value) return { value };
+  throw unserved();
 }
 
 async function discovered(kinds: Discovery): Promise<Kind[]> {
