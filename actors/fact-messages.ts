@@ -2,7 +2,7 @@
 import type * as t from 'io-ts';
 import type { MessageRow } from './messages.ts';
 import { Pulling } from './node/protocol.ts';
-import { Balanced } from './service/balancer/balanced.ts';
+import { Balanced } from './service/load-balancer/balanced.ts';
 import { STORAGE_FACTS } from './volume/messages.ts';
 
 const OBJECT = 'the object';

@@ -3,7 +3,6 @@
 import type * as t from 'io-ts';
 import { NodeUse } from '../schemas/usage.ts';
 import { NamespaceEmpty } from './cluster/namespace.ts';
-import { BudgetClaim, BudgetCounted, ClaimAnswer } from './disruption/events.ts';
 import {
   CidrClaimed,
   NodeClaim,
@@ -27,6 +26,7 @@ import {
   Run,
   Stop,
 } from './node/protocol.ts';
+import { BudgetClaim, BudgetCounted, ClaimAnswer } from './pod/disruption/events.ts';
 import {
   NodeState,
   PodEvict,
@@ -38,8 +38,8 @@ import {
   PodRefused,
   PodUnplaced,
 } from './pod/events.ts';
-import { POLICY_MAIL_MESSAGES, POLICY_NODE_MESSAGES } from './policy/messages.ts';
 import { ServiceBalanced } from './service/events.ts';
+import { POLICY_MAIL_MESSAGES, POLICY_NODE_MESSAGES } from './service/network-policy/messages.ts';
 import { SNAPSHOT_MAIL_MESSAGES, STORAGE_MAIL_MESSAGES, STORAGE_NODE_MESSAGES } from './volume/messages.ts';
 import { WORKLOAD_MAIL_MESSAGES } from './workload/messages.ts';
 

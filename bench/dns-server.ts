@@ -1,11 +1,11 @@
 // The name server alone, in a thread of its own: a zone of Services of which each has endpoints, and real sockets. Says
 // to the thread that started it at which port it listens.
 import { parentPort, workerData } from 'node:worker_threads';
-import { ServiceTable } from '../actors/node/agent/services/table.ts';
-import { NameDesk } from '../actors/node/drivers/dns/desk.ts';
+import { NameDesk } from '../actors/node/agent/network/dns/desk.ts';
+import { Zone } from '../actors/node/agent/network/dns/zone.ts';
+import { ServiceTable } from '../actors/node/agent/network/services/table.ts';
 import { DNS_LIMITS } from '../actors/node/drivers/dns/limits.ts';
 import { RealNameSockets } from '../actors/node/drivers/dns/real-sockets.ts';
-import { Zone } from '../actors/node/drivers/dns/zone.ts';
 import { silentTrace, systemClock } from '../messaging/system/index.ts';
 import type { KubeObject } from '../schemas/object.ts';
 

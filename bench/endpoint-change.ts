@@ -4,12 +4,12 @@
 // headless, whose names are those of their pods. NATS, host and nftables are real, what runs in pods is simulated.
 
 import { AGENT_LIMITS } from '../actors/node/agent/limits.ts';
-import { ServiceProxy } from '../actors/node/agent/proxy/proxy.ts';
-import { FollowedServices } from '../actors/node/agent/services/follow.ts';
-import { Zone } from '../actors/node/drivers/dns/zone.ts';
+import { Zone } from '../actors/node/agent/network/dns/zone.ts';
+import { ServiceProxy } from '../actors/node/agent/network/proxy/proxy.ts';
+import { FollowedServices } from '../actors/node/agent/network/services/follow.ts';
 import { MemoryFiles } from '../actors/node/drivers/files/memory.ts';
 import { RealPacketRules } from '../actors/node/drivers/network/nftables/real-rules.ts';
-import type { PacketRules, PortRoutes } from '../actors/node/drivers/proxy/port.ts';
+import type { PacketRules, PortRoutes } from '../actors/node/ports/proxy.ts';
 import { clientOf } from '../messaging/client/index.ts';
 import { sharedEnding } from '../messaging/ending.ts';
 import type { World } from '../messaging/ports.ts';

@@ -4,7 +4,7 @@ import { execFile, spawn } from 'node:child_process';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
-import { machineFacts } from '../actors/node/agent/real-machine.ts';
+import { machineFacts } from '../actors/node/agent/real/real-machine.ts';
 import { programPath } from '../daemon/roles.ts';
 import { type Figure, quantile } from './figures.ts';
 

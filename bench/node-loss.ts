@@ -2,8 +2,8 @@
 // The limits are a twentieth of Kubernetes': 2 s of silence for 40 s, 0.25 s to settle, half a second between
 // nodes; the pod bears a second.
 import { performance } from 'node:perf_hooks';
-import { BRAKE } from '../actors/cluster/zones.ts';
 import { startHost } from '../actors/host.ts';
+import { BRAKE } from '../actors/node/zones.ts';
 import { type SimulatedNode, startSimulatedNode } from '../library/simulated-node.ts';
 import { clientOf } from '../messaging/client/index.ts';
 import { subjectsOf } from '../messaging/subjects.ts';

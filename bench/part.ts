@@ -4,7 +4,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { startHost } from '../actors/host.ts';
 import { KERNEL_LIMITS } from '../actors/kernel/limits.ts';
-import { startRealNode } from '../actors/node/agent/real.ts';
+import { startRealNode } from '../actors/node/agent/real/real.ts';
 import { limitHeapGrowth } from '../daemon/heap.ts';
 import { startSimulatedNode } from '../library/simulated-node.ts';
 import { CLUSTER, connectTo, type Target } from './worlds.ts';

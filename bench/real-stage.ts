@@ -2,9 +2,9 @@
 // and memory can be told from everybody else's. Everything is taken away when the stage is disposed of.
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
-import { realNodePaths, removeRealNode } from '../actors/node/agent/real-removal.ts';
+import { realNodePaths, removeRealNode } from '../actors/node/agent/real/real-removal.ts';
 import { connectCri } from '../actors/node/drivers/runtime/cri.ts';
-import type { Runtime } from '../actors/node/drivers/runtime/port.ts';
+import type { Runtime } from '../actors/node/ports/runtime.ts';
 import { namesOf } from '../daemon/place.ts';
 import { pushImage } from '../lab/registry/image.ts';
 import { buildBusybox, buildPause } from '../lab/registry/images.ts';

@@ -3,7 +3,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { RealPacketRules } from '../actors/node/drivers/network/nftables/real-rules.ts';
 import type { Run } from '../actors/node/drivers/network/real-routes.ts';
-import type { PortRoute, Target } from '../actors/node/drivers/proxy/port.ts';
+import type { PortRoute, Target } from '../actors/node/ports/proxy.ts';
 import { type Figure, quantile } from './figures.ts';
 import { cpuSeconds } from './process-usage.ts';
 import { openSpace } from './space.ts';

@@ -2,7 +2,7 @@
 // directory.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { join } from 'node:path';
-import { realNodePaths } from '../actors/node/agent/real-removal.ts';
+import { realNodePaths } from '../actors/node/agent/real/real-removal.ts';
 import type { KubeObject } from '../schemas/object.ts';
 import { type Figure, quantile } from './figures.ts';
 import { createPods } from './load.ts';

@@ -14,10 +14,10 @@ import {
 } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Retention } from '../actors/kernel/store/retention.ts';
+import type { Threshold } from '../actors/node/agent/eviction/thresholds.ts';
 import type { ImageThresholds } from '../actors/node/agent/images/thresholds.ts';
 import type { AgentLimits } from '../actors/node/agent/limits.ts';
-import type { Threshold } from '../actors/node/agent/pressure/thresholds.ts';
-import type { Reserved } from '../actors/node/agent/reserved.ts';
+import type { Reserved } from '../actors/node/agent/resources/reserved.ts';
 import { bridgeName } from '../actors/node/drivers/network/cni.ts';
 import type { ProxyChoice } from '../actors/node/drivers/network/packet-rules.ts';
 import type { LivenessLimits } from '../actors/node/liveness.ts';

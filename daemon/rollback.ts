@@ -1,5 +1,5 @@
 // Undoes a failed or interrupted `up`: only what that start did, never what was there before.
-import { realNodePaths } from '../actors/node/agent/real-removal.ts';
+import { realNodePaths } from '../actors/node/agent/real/real-removal.ts';
 import { containerdPaths } from '../actors/node/drivers/runtime/containerd-config.ts';
 import { shimsOf } from '../actors/node/drivers/runtime/processes.ts';
 import { loadContext, saveContext } from './context.ts';

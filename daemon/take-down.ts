@@ -2,7 +2,7 @@
 // repeated after an interruption.
 import { rm } from 'node:fs/promises';
 import { relative } from 'node:path';
-import { persistentVolumes, realNodePaths, removeRealNode } from '../actors/node/agent/real-removal.ts';
+import { persistentVolumes, realNodePaths, removeRealNode } from '../actors/node/agent/real/real-removal.ts';
 import { checkVolumesUnmounted } from '../actors/node/drivers/storage/real.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { removeContext } from './context.ts';

@@ -9,7 +9,7 @@ import {
   type SimulatedImage,
   type SimulatedRun,
 } from '../actors/node/drivers/simulated/runtime-images.ts';
-import { poolConfig } from '../actors/service/balancer/config.ts';
+import { poolConfig } from '../actors/service/load-balancer/config.ts';
 import { rangesToSettle, type ServiceRanges } from '../actors/service/settled.ts';
 import { ManualClock } from '../messaging/memory/index.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';

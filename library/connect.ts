@@ -1,6 +1,6 @@
 // Connects a program to a running cluster: as a client, or as a service that hosts its own kinds.
 
-import { startKindHosts } from '../actors/cluster/custom/kind-hosts.ts';
+import { startKindHosts } from '../actors/cluster/definitions/kind-hosts.ts';
 import type { ActorDefinition } from '../actors/kernel/registry/definition.ts';
 import { checkSameStore, existingObjects } from '../actors/kernel/store/same-store.ts';
 import { serveHostMetrics } from '../actors/kernel/telemetry/host-metrics.ts';

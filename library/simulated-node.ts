@@ -1,11 +1,11 @@
 // A simulated node: the real agent on a runtime and a disk in memory. Everything but the containers is as on a
 // machine.
 import { type Agent, type AgentOptions, startAgent } from '../actors/node/agent/agent.ts';
-import type { NodeCapacity } from '../actors/node/agent/promises.ts';
+import type { NodeCapacity } from '../actors/node/agent/resources/promises.ts';
 import type { Note } from '../actors/node/agent/scope.ts';
 import { MemoryNameSockets } from '../actors/node/drivers/dns/memory-sockets.ts';
 import { MemoryFiles } from '../actors/node/drivers/files/memory.ts';
-import type { Prober } from '../actors/node/drivers/probes/port.ts';
+import { memoryRequests } from '../actors/node/drivers/nats-proxy/memory.ts';
 import {
   type RuntimeCall,
   type SimulatedFault,
@@ -13,9 +13,9 @@ import {
 } from '../actors/node/drivers/simulated/runtime.ts';
 import type { SimulatedImage } from '../actors/node/drivers/simulated/runtime-images.ts';
 import { MemoryStorage } from '../actors/node/drivers/storage/memory.ts';
-import { memoryRequests } from '../actors/node/drivers/subjects/memory.ts';
-import type { PodAnswer, PodRequest } from '../actors/node/drivers/subjects/port.ts';
 import { MemoryVolumes } from '../actors/node/drivers/volumes/memory.ts';
+import type { PodAnswer, PodRequest } from '../actors/node/ports/pod-requests.ts';
+import type { Prober } from '../actors/node/ports/prober.ts';
 import type { World } from '../messaging/ports.ts';
 
 /** A middling machine. */

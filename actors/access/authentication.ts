@@ -10,10 +10,10 @@ import {
   type UserInfo,
 } from '../../schemas/access/user.ts';
 import { TroupeError } from '../../schemas/errors.ts';
-import { ISSUER, verifyServiceAccountToken } from '../account/tokens.ts';
 import type { VerbHost } from '../kernel/registry/definition.ts';
 import { authorize, type PolicyHost } from './authorizer.ts';
 import { userOfToken } from './credentials.ts';
+import { ISSUER, verifyServiceAccountToken } from './service-account/tokens.ts';
 
 /** `audiences` defaults to the API's own. Errors: `UNAUTHORIZED`. */
 export async function authenticate(

@@ -7,12 +7,12 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { NAME_LABEL, namespaceKind } from '../../schemas/namespace.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { serviceKind } from '../../schemas/service/kind.ts';
-import { DEFAULTS_WATCHES, missingDefaults } from '../account/namespace-defaults.ts';
+import { DEFAULTS_WATCHES, missingDefaults } from '../access/service-account/namespace-defaults.ts';
+import { POD_SECURITY } from '../admission/pod-security/admission.ts';
 import { createObject, outdated, type Write } from '../kernel/dispatch/writes.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
 import type { ActorDefinition, PerformEffect } from '../kernel/registry/definition.ts';
 import type { View } from '../kernel/store/view.ts';
-import { POD_SECURITY } from '../policy/security/admission.ts';
 import { namespaceMachine } from './namespace-machine.ts';
 
 /** Namespaces that every cluster has. */

@@ -4,12 +4,12 @@
 import { decode } from '../../messaging/envelope.ts';
 import { idOfKey } from '../../messaging/identity.ts';
 import type { Subscription, Timer } from '../../messaging/ports.ts';
-import { Brake } from '../cluster/brake.ts';
-import { BRAKE, type BrakeLimits } from '../cluster/zones.ts';
 import type { State } from '../kernel/activation/step.ts';
 import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
+import { Brake } from './brake.ts';
 import { isContested } from './holder.ts';
 import type { NodeContext } from './machine.ts';
+import { BRAKE, type BrakeLimits } from './zones.ts';
 
 export interface LivenessLimits extends BrakeLimits {
   /** A node not heard of for so long is silent. Kubernetes' node-monitor-grace-period. */

@@ -2,7 +2,7 @@
 // A label that is there already stands, and what a node may not say of itself no driver says for it. Pure.
 import { labelValueErrors, qualifiedNameErrors } from '../../schemas/names.ts';
 import type { KubeObject } from '../../schemas/object.ts';
-import { mayLabel } from './authority/own-node.ts';
+import { mayLabel } from '../access/node-authorizer/own-node.ts';
 
 /** The same object when that is nothing new. */
 export function withTopology(node: KubeObject, topology: Readonly<Record<string, string>> = {}): KubeObject {

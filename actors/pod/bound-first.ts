@@ -17,13 +17,13 @@ import { hasVolumes } from './claims-bound.ts';
 import { orderOf } from './known.ts';
 import type { PodContext } from './machine.ts';
 import { type NodeTable, nodeTableOf } from './node-table.ts';
-import type { Filter } from './placement/plugin.ts';
-import { interPodAffinity } from './placement/pod-affinity.ts';
-import { selects } from './placement/pod-set.ts';
-import { type Placed, type Scene, without } from './placement/scene.ts';
-import { topologySpread } from './placement/spread.ts';
-import { volumePlaces } from './placement/volumes.ts';
-import { type Wanted, wantedOf } from './placement/wanted.ts';
+import type { Filter } from './scheduling/plugin.ts';
+import { interPodAffinity } from './scheduling/pod-affinity.ts';
+import { selects } from './scheduling/pod-set.ts';
+import { type Placed, type Scene, without } from './scheduling/scene.ts';
+import { topologySpread } from './scheduling/spread.ts';
+import { volumePlaces } from './scheduling/volumes.ts';
+import { type Wanted, wantedOf } from './scheduling/wanted.ts';
 
 /** A view that shows a binding later than this is asked again with the next order. */
 const SEEN_WITHIN_MS = 5_000;

@@ -4,7 +4,7 @@
 import type { Taint, Toleration } from '../../schemas/pod/affinity.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { NodeState } from './events.ts';
-import { tolerates } from './placement/taints.ts';
+import { tolerates } from './scheduling/taints.ts';
 import type { Condition } from './status.ts';
 
 /** What a pod knows of its node, when that is unusual. */

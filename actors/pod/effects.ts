@@ -4,24 +4,24 @@
 import { idOfKey } from '../../messaging/identity.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { matches } from '../../schemas/selector.ts';
+import { entriesIn } from '../admission/namespaced.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { Accepted, OfferAnswer } from '../node/protocol.ts';
-import { entriesIn } from '../policy/namespaced.ts';
 import { type Standing, standingOf } from './bound-first.ts';
 import { PREEMPTED } from './disruption.ts';
 import type { Decision } from './events.ts';
 import { heldBecause } from './held.ts';
 import { nodeTableOf } from './node-table.ts';
-import { repelledOn } from './placement/beside.ts';
-import { type Choice, choose } from './placement/choose.ts';
-import { helpsAgainst } from './placement/helps.ts';
-import type { PodSet } from './placement/pod-set.ts';
-import { answered, explain, type Refusal, rankOf, reasonsOf, wontTake } from './placement/refusals.ts';
-import type { Candidate } from './placement/scene.ts';
-import { type Wanted, wantedOf } from './placement/wanted.ts';
 import { confirmedVictims, keptNomination, planOf } from './preemption.ts';
 import { noteMissingAccount, runOrder } from './run-order.ts';
+import { repelledOn } from './scheduling/beside.ts';
+import { type Choice, choose } from './scheduling/choose.ts';
+import { helpsAgainst } from './scheduling/helps.ts';
+import type { PodSet } from './scheduling/pod-set.ts';
+import { answered, explain, type Refusal, rankOf, reasonsOf, wontTake } from './scheduling/refusals.ts';
+import type { Candidate } from './scheduling/scene.ts';
+import { type Wanted, wantedOf } from './scheduling/wanted.ts';
 
 /** Nodes asked in one attempt; the rest wait for the next. */
 const OFFERS = 5;

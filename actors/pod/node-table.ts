@@ -13,17 +13,17 @@ import type { Change } from '../kernel/store/view-entry.ts';
 import { type StorageTable, storageTableOf, type User } from '../volume/table.ts';
 import type { PodContext } from './context.ts';
 import { isNominated, Nominations, nominatedOf } from './nominations.ts';
-import { replicaOwnerOf } from './placement/default-spread.ts';
-import { PlacedPods } from './placement/placed-pods.ts';
-import type { PodSet } from './placement/pod-set.ts';
-import { rulesOf } from './placement/rules.ts';
-import type { Candidate, Labels, Nominated, Placed, RuledPods, Scene } from './placement/scene.ts';
-import { ServiceSelectors } from './placement/service-selectors.ts';
-import { effectiveTaints, keepsAway, type Taint } from './placement/taints.ts';
-import { type Wanted, wantedOf } from './placement/wanted.ts';
 import { requestsOf } from './requests.ts';
+import { replicaOwnerOf } from './scheduling/default-spread.ts';
+import { PlacedPods } from './scheduling/placed-pods.ts';
+import type { PodSet } from './scheduling/pod-set.ts';
+import type { Stir } from './scheduling/queue/stirs.ts';
+import { rulesOf } from './scheduling/rules.ts';
+import type { Candidate, Labels, Nominated, Placed, RuledPods, Scene } from './scheduling/scene.ts';
+import { ServiceSelectors } from './scheduling/service-selectors.ts';
+import { effectiveTaints, keepsAway, type Taint } from './scheduling/taints.ts';
+import { type Wanted, wantedOf } from './scheduling/wanted.ts';
 import { isEnded, type ReportedStatus } from './status.ts';
-import type { Stir } from './waiting/stirs.ts';
 
 const tables = new WeakMap<View, NodeTable>();
 

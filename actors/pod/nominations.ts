@@ -1,8 +1,8 @@
 // The nominated pods that a host knows: those in its view, and those that it is about to store. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PodContext } from './context.ts';
-import type { Nominated } from './placement/scene.ts';
-import type { Wanted } from './placement/wanted.ts';
+import type { Nominated } from './scheduling/scene.ts';
+import type { Wanted } from './scheduling/wanted.ts';
 
 const NONE: readonly Nominated[] = [];
 

@@ -21,9 +21,9 @@ import { claimKey, claimsOf } from '../volume/uses.ts';
 import type { NodeState } from './events.ts';
 import { nodeOf } from './known.ts';
 import type { PodContext } from './machine.ts';
+import { recheck } from './scheduling/queue/recheck.ts';
+import { Waker } from './scheduling/queue/waker.ts';
 import { terminatedPods } from './terminated-pods.ts';
-import { recheck } from './waiting/recheck.ts';
-import { Waker } from './waiting/waker.ts';
 
 type Health = Omit<NodeState, 'type' | 'node'>;
 

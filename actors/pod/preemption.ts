@@ -4,12 +4,12 @@ import type { BudgetStatus } from '../../schemas/disruption-budget.ts';
 import type { LabelSelector } from '../../schemas/references.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { NodeTable } from './node-table.ts';
-import { aheadOf, nominationOf } from './placement/nominated.ts';
-import { compiled, podSet } from './placement/pod-set.ts';
-import type { Rank, Refusal } from './placement/refusals.ts';
-import type { Candidate, Placed } from './placement/scene.ts';
-import { type Budget, cheapest, isNominationValid, remainingVictims } from './placement/victims.ts';
-import type { Wanted } from './placement/wanted.ts';
+import { aheadOf, nominationOf } from './scheduling/nominated.ts';
+import { compiled, podSet } from './scheduling/pod-set.ts';
+import type { Rank, Refusal } from './scheduling/refusals.ts';
+import type { Candidate, Placed } from './scheduling/scene.ts';
+import { type Budget, cheapest, isNominationValid, remainingVictims } from './scheduling/victims.ts';
+import type { Wanted } from './scheduling/wanted.ts';
 
 export interface Plan {
   /** The node whose room is to be the pod's. */

@@ -2,7 +2,7 @@
 import { keyOf } from '../../messaging/identity.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import { DEFAULT_ACCOUNT } from '../../schemas/service-account.ts';
-import { accountOf, splitAutomount } from '../account/automount.ts';
+import { accountOf, splitAutomount } from '../access/service-account/automount.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';
 
 /** The token volume is a separate field: simulated nodes skip it, and agents of 0.1.0 would refuse the pod. */

@@ -13,12 +13,12 @@ import type { View } from '../kernel/store/view.ts';
 import { heldBecause } from './held.ts';
 import type { PodContext } from './machine.ts';
 import { type NodeTable, nodeTableOf } from './node-table.ts';
-import { type Choice, choose, scoreParts } from './placement/choose.ts';
-import { explain, rankOf } from './placement/refusals.ts';
-import { type Scene, without } from './placement/scene.ts';
-import { type Budget, victimsOn } from './placement/victims.ts';
-import { type Wanted, wantedOf } from './placement/wanted.ts';
 import { budgetsOf, NEVER } from './preemption.ts';
+import { type Choice, choose, scoreParts } from './scheduling/choose.ts';
+import { explain, rankOf } from './scheduling/refusals.ts';
+import { type Scene, without } from './scheduling/scene.ts';
+import { type Budget, victimsOn } from './scheduling/victims.ts';
+import { type Wanted, wantedOf } from './scheduling/wanted.ts';
 
 export const whyPlaced: OwnVerb = async (id, _body, { bucket, view }): Promise<PlacementReport> => {
   await view.freshness.confirm();

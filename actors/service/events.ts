@@ -1,7 +1,7 @@
 // What a Service hears, beside the kernel's own events. Wire codec and machine event in one.
 
 import * as t from 'io-ts';
-import { Balanced } from './balancer/balanced.ts';
+import { Balanced } from './load-balancer/balanced.ts';
 import type { Claim } from './sweep.ts';
 
 const kinds = t.union([t.literal('address'), t.literal('port'), t.literal('balancer')]);

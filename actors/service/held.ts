@@ -2,8 +2,8 @@
 import { hasAddress, hasHealthPort, hasNodePorts } from '../../schemas/service/defaults.ts';
 import type { ServiceSpec } from '../../schemas/service/spec.ts';
 import type { ActorRecord } from '../kernel/store/record.ts';
-import type { Balanced } from './balancer/balanced.ts';
 import type { ClaimKind } from './claim-key.ts';
+import type { Balanced } from './load-balancer/balanced.ts';
 
 export interface Held {
   readonly kind: ClaimKind;

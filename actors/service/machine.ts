@@ -4,9 +4,9 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import type { Service } from '../../schemas/service/kind.ts';
 import { effect, kernelEffects, machineTypes } from '../kernel/registry/machine-types.ts';
-import { isBalanced, isNews, type KeptBalanced, occurrenceFor } from './balancer/balanced.ts';
 import type { ServiceEvent } from './events.ts';
 import { type Held, heldBy, isIn } from './held.ts';
+import { isBalanced, isNews, type KeptBalanced, occurrenceFor } from './load-balancer/balanced.ts';
 import type { Claim } from './sweep.ts';
 
 export interface ServiceContext {

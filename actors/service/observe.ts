@@ -8,12 +8,12 @@ import type { Watch } from '../kernel/dispatch/watch.ts';
 import { createObject, deleteObject, outdated, type Write } from '../kernel/dispatch/writes.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { ViewEntry } from '../kernel/store/view-entry.ts';
-import { isBalanced } from './balancer/balanced.ts';
-import { BALANCER_WATCHES, observeBalancer } from './balancer/observe.ts';
 import { endpointsFor } from './desired.ts';
 import { isManaged, slicesOf, sliceWatch } from './endpoints/observe.ts';
 import { podSelectorOf } from './endpoints/plan.ts';
 import { FIRST_SERVICE } from './first.ts';
+import { isBalanced } from './load-balancer/balanced.ts';
+import { BALANCER_WATCHES, observeBalancer } from './load-balancer/observe.ts';
 import type { ServiceContext } from './machine.ts';
 import { leaks } from './sweep.ts';
 

@@ -2,11 +2,11 @@
 import type * as t from 'io-ts';
 import type { MessageRow } from '../messages.ts';
 import * as claim from './claim/events.ts';
-import * as content from './content/events.ts';
-import * as volume from './persistent/events.ts';
+import * as volume from './persistent-volume/events.ts';
 import * as protocol from './protocol.ts';
 import * as snapshot from './snapshot/events.ts';
 import * as snapshots from './snapshot/protocol.ts';
+import * as content from './snapshot-content/events.ts';
 
 const toNode = (verb: string) => `troupe.<cluster>.node.<node>.${verb}`;
 

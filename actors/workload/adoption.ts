@@ -4,13 +4,13 @@
 import type { Kind } from '../../schemas/kind.ts';
 import { controlledBy, controllerOf } from '../../schemas/owner.ts';
 import { matches } from '../../schemas/selector.ts';
-import { selectorIn } from '../disruption/budgets.ts';
 import type { ObserveScope } from '../kernel/dispatch/observation.ts';
 import { summarize } from '../kernel/dispatch/view-index.ts';
 import type { SelectorWatch } from '../kernel/dispatch/watch.ts';
 import { type DependentsOutdated, outdated, patchMetadata } from '../kernel/dispatch/writes.ts';
 import type { ActorContext } from '../kernel/registry/definition.ts';
 import type { ViewEntry } from '../kernel/store/view-entry.ts';
+import { selectorIn } from '../pod/disruption/budgets.ts';
 
 /** The part of a summary that adoption reads. */
 export interface Adoptable {

@@ -1,7 +1,7 @@
 // Creates one pod, ReplicaSet or Job for a workload, and classifies the outcome.
 import { keyOf } from '../../messaging/identity.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
-import { isWebhookError } from '../extension/review.ts';
+import { isWebhookError } from '../admission/webhooks/review.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';
 
 /** The request may have been applied, or failed for a passing reason. The workload repeats it unchanged. */

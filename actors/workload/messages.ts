@@ -1,11 +1,11 @@
 // The messages of workloads and autoscalers, for the generated reference.
 import type { MessageRow } from '../messages.ts';
 import { MetricsRead, TargetFailed, TargetScaled } from './autoscaler/events.ts';
-import { CronRefused, CronSeen, CronUnmade } from './cron/events.ts';
+import { CronRefused, CronSeen, CronUnmade } from './cronjob/events.ts';
 import { DeploymentCollided, DeploymentRefused, DeploymentSeen } from './deployment/events.ts';
 import { JobSeen, JobUnmade } from './job/events.ts';
-import { SetCounted, SetOrdered, SetUnmade } from './set/events.ts';
-import { PodsSeen, PodsUnmade } from './upkeep/events.ts';
+import { SetCounted, SetOrdered, SetUnmade } from './replicaset/events.ts';
+import { PodsSeen, PodsUnmade } from './revisioned-set/events.ts';
 
 const toDeployment = 'troupe.<cluster>.mail.<shard>.deployments.<namespace>.<name>';
 const toSet = 'troupe.<cluster>.mail.<shard>.replicasets.<namespace>.<name>';

@@ -1,6 +1,6 @@
 // `troupe down`: stops a cluster on this machine and erases its data, except persistent volumes unless asked.
 import type { Command } from 'commander';
-import { persistentVolumes, realNodePaths } from '../../actors/node/agent/real-removal.ts';
+import { persistentVolumes, realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
 import { DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../../daemon/context.ts';
 import { type Place, type Plan, placeOf, readPlan } from '../../daemon/place.ts';
 import { roleProcesses } from '../../daemon/roles.ts';

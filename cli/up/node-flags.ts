@@ -1,14 +1,14 @@
 // The address and the bounds of a node that can be set where it is started, named as kubelet names them.
 
 import type { Command } from 'commander';
+import { type Threshold, thresholdsOf } from '../../actors/node/agent/eviction/thresholds.ts';
 import {
   IMAGE_THRESHOLDS,
   type ImageThresholds,
   thresholdProblem,
 } from '../../actors/node/agent/images/thresholds.ts';
-import { type Threshold, thresholdsOf } from '../../actors/node/agent/pressure/thresholds.ts';
-import { nodeIpProblem } from '../../actors/node/agent/real-machine.ts';
-import { bothReserved, type Reserved, reservedOf } from '../../actors/node/agent/reserved.ts';
+import { nodeIpProblem } from '../../actors/node/agent/real/real-machine.ts';
+import { bothReserved, type Reserved, reservedOf } from '../../actors/node/agent/resources/reserved.ts';
 import type { NodeLimits } from '../../daemon/place.ts';
 import { parseQuantity } from '../../schemas/quantity.ts';
 import { UsageError } from '../errors.ts';

@@ -1,7 +1,7 @@
 // The addresses and ports of a cluster's Services, named as Kubernetes' API server names them. Checked here, so that
 // what is wrong is said where it is typed and not in the log of a host.
 import type { Command } from 'commander';
-import { balancerPool } from '../../actors/service/balancer/pool.ts';
+import { balancerPool } from '../../actors/service/load-balancer/pool.ts';
 import { checkedPodNetwork, checkedRanges, type ServiceRanges } from '../../actors/service/settled.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import { UsageError } from '../errors.ts';

@@ -2,9 +2,9 @@
 // and `node join` run them before they start anything.
 import { join } from 'node:path';
 import type { ClusterNetworks } from '../../actors/kernel/api/node-desk.ts';
-import { parseShape, SHAPE_FILE } from '../../actors/node/agent/joined-world.ts';
-import { realNodePaths } from '../../actors/node/agent/real-removal.ts';
-import { NODE_FILE } from '../../actors/node/agent/remembered-node.ts';
+import { realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
+import { parseShape, SHAPE_FILE } from '../../actors/node/agent/registration/joined-world.ts';
+import { NODE_FILE } from '../../actors/node/agent/registration/remembered-node.ts';
 import { cgroupDriverOf } from '../../actors/node/drivers/runtime/cri.ts';
 import { selectOciRuntimes } from '../../actors/node/drivers/runtime/oci-runtimes.ts';
 import { networksOf } from '../../actors/service/settled.ts';

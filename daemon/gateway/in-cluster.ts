@@ -1,7 +1,7 @@
 // What a gateway does for pods: publishes its certificate authority, and accepts the connections that nodes relay.
 import { X509Certificate } from 'node:crypto';
 import { connect, isIP } from 'node:net';
-import { ROOT_CA_RECORD } from '../../actors/account/root-ca.ts';
+import { ROOT_CA_RECORD } from '../../actors/access/service-account/root-ca.ts';
 import { changeKept, keptRecord, readKept } from '../../actors/kernel/store/kept.ts';
 import type { Client } from '../../messaging/client/index.ts';
 import { sharedEnding } from '../../messaging/ending.ts';

@@ -2,8 +2,8 @@
 // joined, with what that may.
 
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
+import { Wire } from '../../actors/node/agent/api/wire.ts';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
-import { Wire } from '../../actors/node/agent/wire.ts';
 import { decode } from '../../messaging/envelope.ts';
 import { connectNats, type NatsWorld } from '../../messaging/nats/index.ts';
 import type { Clock, Message } from '../../messaging/ports.ts';

@@ -1,6 +1,6 @@
 // Checks a joining machine against the address ranges of its cluster, which it learns with its new credential.
 import type { ClusterNetworks } from '../../actors/kernel/api/node-desk.ts';
-import { clusterShape } from '../../actors/node/agent/cluster-shape.ts';
+import { clusterShape } from '../../actors/node/agent/registration/cluster-shape.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { silentTrace } from '../../messaging/system/index.ts';
 import { hasCode } from '../../schemas/errors.ts';

@@ -1,7 +1,7 @@
 // Which machine has a volume: a file beside its image says so, and there is one at most.
 import { existsSync } from 'node:fs';
 import { readFile, rm, writeFile } from 'node:fs/promises';
-import { VolumeProblem } from '../../actors/node/drivers/volumes/port.ts';
+import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 
 const fileOf = (image: string) => `${image}.node`;
 

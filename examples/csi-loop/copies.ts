@@ -4,7 +4,7 @@ import { chmod, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { enlargeImage, loopDevices } from '../../actors/node/drivers/storage/real-images.ts';
-import { VolumeProblem } from '../../actors/node/drivers/volumes/port.ts';
+import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 
 const COPY_MS = 600_000;
 

@@ -8,7 +8,6 @@ import { hostname } from 'node:os';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { csiServices } from '../../actors/node/drivers/storage/csi/driver.ts';
-import type { MachineVolume } from '../../actors/node/drivers/storage/port.ts';
 import {
   enlargeImage,
   forgetImage,
@@ -16,7 +15,8 @@ import {
   makeImage,
 } from '../../actors/node/drivers/storage/real-images.ts';
 import { pathKind } from '../../actors/node/drivers/storage/real-kinds.ts';
-import { VolumeProblem } from '../../actors/node/drivers/volumes/port.ts';
+import type { MachineVolume } from '../../actors/node/ports/storage.ts';
+import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 import { bytesOf } from '../../schemas/quantity.ts';
 import { attach, detach, mustBeFree } from './attached.ts';
 import { copyImage, thawAll } from './copies.ts';

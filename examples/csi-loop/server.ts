@@ -2,7 +2,7 @@
 // the other side can act on.
 import { rmSync } from 'node:fs';
 import { Server, ServerCredentials, status } from '@grpc/grpc-js';
-import { VolumeProblem } from '../../actors/node/drivers/volumes/port.ts';
+import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 
 export type Message = Record<string, any>;
 export type Calls = Readonly<Record<string, (request: Message) => Promise<Message> | Message>>;

@@ -1,5 +1,5 @@
 // The built-in invariants. They judge by what is really running, not only by the status of objects.
-import { desiredOf } from '../../actors/disruption/budget.ts';
+import { desiredOf } from '../../actors/pod/disruption/budget.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

@@ -1,7 +1,7 @@
 // How a lab begins: what it is to be is decided and written down before anything of it is made, and its switch takes
 // the addresses that were found free.
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
-import { ipv4Routes, machineFacts, routedCidrs } from '../../actors/node/agent/real-machine.ts';
+import { ipv4Routes, machineFacts, routedCidrs } from '../../actors/node/agent/real/real-machine.ts';
 import { makePlace } from '../../daemon/place.ts';
 import { refuseTakenNames } from '../../daemon/state-files.ts';
 import type { Clock } from '../../messaging/ports.ts';

@@ -1,7 +1,8 @@
 // What really runs in a simulation: containers that behave as the scenario describes their images, and the Services
 // that they make available.
-import type { ContainerConfig } from '../../actors/node/drivers/runtime/port.ts';
+
 import type { SimulatedRun } from '../../actors/node/drivers/simulated/runtime-images.ts';
+import type { ContainerConfig } from '../../actors/node/ports/runtime.ts';
 import type { Random } from '../../messaging/ports.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { EndpointSlice } from '../../schemas/service/endpoint-slice.ts';

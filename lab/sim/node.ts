@@ -1,6 +1,5 @@
 // A production agent in a simulated process, on a machine whose containers and disk outlive that process.
 import { type AgentOptions, startAgent } from '../../actors/node/agent/agent.ts';
-import type { Levels } from '../../actors/node/agent/ports.ts';
 import { MemoryNameSockets } from '../../actors/node/drivers/dns/memory-sockets.ts';
 import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
 import { MemoryPodRoutes } from '../../actors/node/drivers/network/memory-routes.ts';
@@ -13,6 +12,7 @@ import {
 import { simulatedError } from '../../actors/node/drivers/simulated/runtime-errors.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import { POD_NETWORK } from '../../actors/node/effects.ts';
+import type { Levels } from '../../actors/node/ports/machine.ts';
 import { simulatedDrivers } from '../../library/simulated-node.ts';
 import { ProcessClock } from './clock.ts';
 import type { SimCluster } from './cluster.ts';

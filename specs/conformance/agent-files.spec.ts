@@ -2,9 +2,9 @@
 import { appendFile, mkdtemp, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Files } from '../../actors/node/agent/ports.ts';
 import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
 import { openFiles } from '../../actors/node/drivers/files/real.ts';
+import type { Files } from '../../actors/node/ports/machine.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 interface Side {

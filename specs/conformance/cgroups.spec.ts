@@ -1,9 +1,9 @@
 // One body for the control groups of pods in memory and on this machine.
 import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import path from 'node:path';
-import type { CgroupBounds } from '../../actors/node/agent/ports.ts';
 import { MemoryCgroups } from '../../actors/node/drivers/runtime/memory-cgroups.ts';
 import { podCgroups } from '../../actors/node/drivers/runtime/pod-cgroups.ts';
+import type { CgroupBounds } from '../../actors/node/ports/machine.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 const GROUP = `/troupe-spec-${process.pid}`;

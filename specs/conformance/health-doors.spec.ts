@@ -1,8 +1,8 @@
 // The ports at which a machine is asked about its pods: one body for the real ones and their twin.
 import { createServer } from 'node:net';
 import { MemoryHealthDoors } from '../../actors/node/drivers/health/memory.ts';
-import type { HealthDoors } from '../../actors/node/drivers/health/port.ts';
 import { realHealthDoors } from '../../actors/node/drivers/health/real.ts';
+import type { HealthDoors } from '../../actors/node/ports/health-check.ts';
 import { selectSides } from '../support/sides.ts';
 
 interface DoorsWorld {

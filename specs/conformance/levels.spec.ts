@@ -2,9 +2,9 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Level, MachineLevels } from '../../actors/node/agent/ports.ts';
 import { MemoryLevels } from '../../actors/node/drivers/pressure/memory.ts';
 import { realLevels } from '../../actors/node/drivers/pressure/real.ts';
+import type { Level, MachineLevels } from '../../actors/node/ports/machine.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 
 interface Side {

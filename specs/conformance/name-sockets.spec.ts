@@ -1,8 +1,8 @@
 // Sockets for names: one body for the real ones and their twin.
 import { DNS_LIMITS } from '../../actors/node/drivers/dns/limits.ts';
 import { MemoryNameSockets } from '../../actors/node/drivers/dns/memory-sockets.ts';
-import type { NameListener, NameSockets } from '../../actors/node/drivers/dns/port.ts';
 import { RealNameSockets } from '../../actors/node/drivers/dns/real-sockets.ts';
+import type { NameListener, NameSockets } from '../../actors/node/ports/dns-sockets.ts';
 import { selectSides } from '../support/sides.ts';
 import { clock, codeOf, text } from './worlds.ts';
 

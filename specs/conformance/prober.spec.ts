@@ -1,5 +1,5 @@
 // One body for both sides of the Prober port: what is answered, in which words an attempt fails, that nothing stays open.
-import { LONGEST_BODY_BYTES } from '../../actors/node/drivers/probes/port.ts';
+import { LONGEST_BODY_BYTES } from '../../actors/node/ports/prober.ts';
 import { type ProberWorld, realWorld, simulatedWorld } from '../support/prober-worlds.ts';
 import { selectSides } from '../support/sides.ts';
 

@@ -4,7 +4,7 @@ import {
   type Process,
   runtimeErrorKind,
   type SandboxConfig,
-} from '../../actors/node/drivers/runtime/port.ts';
+} from '../../actors/node/ports/runtime.ts';
 import { PROGRAMS, type RuntimeWorld, realWorld, simulatedWorld } from '../support/runtime-worlds.ts';
 import { selectSides } from '../support/sides.ts';
 

@@ -4,7 +4,7 @@ import {
   type RuntimeEvent,
   runtimeErrorKind,
   type SandboxConfig,
-} from '../../actors/node/drivers/runtime/port.ts';
+} from '../../actors/node/ports/runtime.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { PROGRAMS, type RuntimeWorld, realWorld, simulatedWorld } from '../support/runtime-worlds.ts';
 import { selectSides } from '../support/sides.ts';

@@ -6,17 +6,12 @@ import { dirname, join } from 'node:path';
 import { mountsBelow } from '../../actors/node/drivers/runtime/mounts.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
-import {
-  LOCAL_PATH,
-  LOOP,
-  type MachineVolume,
-  type Storage,
-} from '../../actors/node/drivers/storage/port.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
 import { freeDevices } from '../../actors/node/drivers/storage/real-images.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
-import type { Volumes } from '../../actors/node/drivers/volumes/port.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
+import { LOCAL_PATH, LOOP, type MachineVolume, type Storage } from '../../actors/node/ports/storage.ts';
+import type { Volumes } from '../../actors/node/ports/volumes.ts';
 import type { VolumeSource } from '../../actors/volume/protocol.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 import { loopsBelow } from '../support/loop-devices.ts';

@@ -4,8 +4,8 @@ import { mkdir, mkdtemp, readFile, rm, stat, truncate, writeFile } from 'node:fs
 import { join } from 'node:path';
 import { mount, mountsBelow, unmount } from '../../actors/node/drivers/runtime/mounts.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import { LOCAL_PATH, LOOP, type MachineVolume } from '../../actors/node/drivers/storage/port.ts';
 import { removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
+import { LOCAL_PATH, LOOP, type MachineVolume } from '../../actors/node/ports/storage.ts';
 import { storageParts } from '../support/storage-process.ts';
 
 // Emulated, each small program takes a tenth of a second.

@@ -2,7 +2,7 @@
 // runtime away, containers that end by themselves. Whatever happens, a container never runs twice, counters and restart
 // counts only grow, and when the faults end all that was told becomes what was asked.
 import type { Agent } from '../../actors/node/agent/agent.ts';
-import type { ContainerConfig } from '../../actors/node/drivers/runtime/port.ts';
+import type { ContainerConfig } from '../../actors/node/ports/runtime.ts';
 import type { MessageFate } from '../../messaging/memory/faults.ts';
 import { seededRandom } from '../../messaging/memory/seeded-random.ts';
 import type { Random } from '../../messaging/ports.ts';

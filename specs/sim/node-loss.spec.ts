@@ -1,9 +1,9 @@
 // Seeds of lost nodes and of evictions: the brake, what pods bear, and disruption budgets hold at every commit; and each
 // fault that is planted is found by an invariant that is about it. `SEED=7 npx jest specs/sim/node-loss` runs one.
 
-import { Brake } from '../../actors/cluster/brake.ts';
-import { PodDisruptionBudget } from '../../actors/disruption/actor.ts';
+import { Brake } from '../../actors/node/brake.ts';
 import { Pod } from '../../actors/pod/actor.ts';
+import { PodDisruptionBudget } from '../../actors/pod/disruption/actor.ts';
 import { LossStorm, type Theme } from '../support/loss-storm.ts';
 
 const only = process.env.SEED;

@@ -2,7 +2,7 @@
 // entries late in a drawn way. After it all no required rule is broken and no node oversold; with either
 // guard taken away, some seed shows it.
 
-import { PlacedPods } from '../../actors/pod/placement/placed-pods.ts';
+import { PlacedPods } from '../../actors/pod/scheduling/placed-pods.ts';
 import { clientOf } from '../../messaging/client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -1,7 +1,7 @@
 // Seeds of DaemonSets and StatefulSets that change under faults: their bounds hold at every revision, and everything
 // settles. Each fault that is planted is found. `SEED=7 npx jest specs/sim/sets` runs one.
-import { strategy as daemon } from '../../actors/workload/daemon/plan.ts';
-import { strategy as stateful } from '../../actors/workload/stateful/plan.ts';
+import { strategy as daemon } from '../../actors/workload/daemonset/plan.ts';
+import { strategy as stateful } from '../../actors/workload/statefulset/plan.ts';
 import { DaemonStorm } from '../support/daemon-storm.ts';
 import { StatefulStorm } from '../support/stateful-storm.ts';
 

@@ -1,8 +1,8 @@
 // Pods that no node takes, on three hosts, with messages and watched entries late in a drawn way: whatever makes room is
 // had by those that wait, long before they would ask again by themselves, and the highest rank is first. With either
 // promise taken away, some seed shows it.
-import { WaitingPods } from '../../actors/pod/waiting/waiting-pods.ts';
-import { Waker } from '../../actors/pod/waiting/waker.ts';
+import { WaitingPods } from '../../actors/pod/scheduling/queue/waiting-pods.ts';
+import { Waker } from '../../actors/pod/scheduling/queue/waker.ts';
 import { clientOf } from '../../messaging/client/index.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { hasCode } from '../../schemas/errors.ts';

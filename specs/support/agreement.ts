@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { LABEL } from '../../actors/node/agent/scope.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd-config.ts';
 import { connectCri } from '../../actors/node/drivers/runtime/cri.ts';
-import type { Runtime } from '../../actors/node/drivers/runtime/port.ts';
+import type { Runtime } from '../../actors/node/ports/runtime.ts';
 import { placeOf } from '../../daemon/place.ts';
 import { isReady } from '../../daemon/ready.ts';
 import { placesOf } from '../../lab/machines/plan.ts';

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { credentials, type Server, status } from '@grpc/grpc-js';
 import { csiServices } from '../../actors/node/drivers/storage/csi/driver.ts';
-import { VolumeProblem } from '../../actors/node/drivers/volumes/port.ts';
+import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 import { type Calls, type Message, serve } from '../../examples/csi-loop/server.ts';
 
 export interface RelayOptions {

@@ -1,6 +1,6 @@
 // Asks a name server for the addresses of a Service, in memory or on a machine.
 import { decode, encode } from 'dns-packet';
-import type { NameSockets } from '../../actors/node/drivers/dns/port.ts';
+import type { NameSockets } from '../../actors/node/ports/dns-sockets.ts';
 
 /** The addresses of a Service, `name.namespace`, in order. */
 export async function addressesAt(

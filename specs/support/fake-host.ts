@@ -3,13 +3,13 @@
 
 import { type AgentOptions, startAgent } from '../../actors/node/agent/agent.ts';
 import { MemoryFiles } from '../../actors/node/drivers/files/memory.ts';
-import type { Runtime } from '../../actors/node/drivers/runtime/port.ts';
 import {
   SimulatedRuntime,
   type SimulatedRuntimeOptions,
 } from '../../actors/node/drivers/simulated/runtime.ts';
 import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
+import type { Runtime } from '../../actors/node/ports/runtime.ts';
 import type { NodeReported } from '../../actors/node/protocol.ts';
 import { answerOf, decode, encode, respondError } from '../../messaging/envelope.ts';
 import type { MessageFate } from '../../messaging/memory/faults.ts';

@@ -1,5 +1,5 @@
 // What becomes of packets under given routes: one body for every side of the PacketRules port.
-import type { PortRoute, Target } from '../../actors/node/drivers/proxy/port.ts';
+import type { PortRoute, Target } from '../../actors/node/ports/proxy.ts';
 import { ADDRESS, type Answer, GATEWAY, OWN, type PacketWorld, type Peer, PORT } from './packet-world.ts';
 import { portRoute, routesById } from './port-routes.ts';
 

@@ -8,8 +8,8 @@ import { IpvsPacketRules } from '../../actors/node/drivers/network/ipvs/real-rul
 import { RealPacketRules } from '../../actors/node/drivers/network/nftables/real-rules.ts';
 import type { Run } from '../../actors/node/drivers/network/real-routes.ts';
 import { MemoryPacketRules } from '../../actors/node/drivers/proxy/memory-rules.ts';
-import type { PacketRules } from '../../actors/node/drivers/proxy/port.ts';
 import { type ProgramResult, runProgram } from '../../actors/node/drivers/runtime/programs.ts';
+import type { PacketRules } from '../../actors/node/ports/proxy.ts';
 import { ManualClock, seededRandom } from '../../messaging/memory/index.ts';
 
 export const BRIDGE = 'troupe0123456ab';

@@ -1,12 +1,12 @@
 // Three hosts that place pods at once, step by step in any order: each has its own view, which lags behind the bucket as
 // far as the spec wants. Choosing, the nodes' promises and the second look are the real ones; the steps between them,
 // which the kernel would take, are taken here.
-import { Promises } from '../../actors/node/agent/promises.ts';
+import { Promises } from '../../actors/node/agent/resources/promises.ts';
 import { standingOf } from '../../actors/pod/bound-first.ts';
-import { repelledOn } from '../../actors/pod/placement/beside.ts';
-import { choose } from '../../actors/pod/placement/choose.ts';
-import type { Room } from '../../actors/pod/placement/scene.ts';
-import { wantedOf } from '../../actors/pod/placement/wanted.ts';
+import { repelledOn } from '../../actors/pod/scheduling/beside.ts';
+import { choose } from '../../actors/pod/scheduling/choose.ts';
+import type { Room } from '../../actors/pod/scheduling/scene.ts';
+import { wantedOf } from '../../actors/pod/scheduling/wanted.ts';
 import { ManualClock } from '../../messaging/memory/index.ts';
 import { systemClock } from '../../messaging/system/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -1,5 +1,5 @@
 // Routes of ports of Services, as specs write them: what is not said is as with a plain Service.
-import type { PortRoute, PortRoutes } from '../../actors/node/drivers/proxy/port.ts';
+import type { PortRoute, PortRoutes } from '../../actors/node/ports/proxy.ts';
 
 export function portRoute(name: string, more: Partial<PortRoute> = {}): PortRoute {
   const { protocol = 'tcp', targets = [] } = more;

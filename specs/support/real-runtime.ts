@@ -9,10 +9,10 @@ import { type Containerd, startContainerd } from '../../actors/node/drivers/runt
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd-config.ts';
 import { removeContainerd } from '../../actors/node/drivers/runtime/containerd-removal.ts';
 import { connectCri } from '../../actors/node/drivers/runtime/cri.ts';
-import type { Runtime } from '../../actors/node/drivers/runtime/port.ts';
 import { commandLine } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
+import type { Runtime } from '../../actors/node/ports/runtime.ts';
 import { pushImage } from '../../lab/registry/image.ts';
 import { buildBusybox, buildPause } from '../../lab/registry/images.ts';
 import { type Registry, startRegistry } from '../../lab/registry/registry.ts';

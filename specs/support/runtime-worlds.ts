@@ -1,7 +1,8 @@
 // The two worlds the runtime's conformance spec runs in. Both know the same few programs, by the same command lines.
-import type { Runtime } from '../../actors/node/drivers/runtime/port.ts';
+
 import { SimulatedRuntime } from '../../actors/node/drivers/simulated/runtime.ts';
 import type { SimulatedRun } from '../../actors/node/drivers/simulated/runtime-images.ts';
+import type { Runtime } from '../../actors/node/ports/runtime.ts';
 import { seededRandom } from '../../messaging/memory/seeded-random.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { systemClock } from '../../messaging/system/clock.ts';

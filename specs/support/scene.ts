@@ -4,8 +4,8 @@ import type { ActorRecord } from '../../actors/kernel/store/record.ts';
 import type { View } from '../../actors/kernel/store/view.ts';
 import type { Change } from '../../actors/kernel/store/view-entry.ts';
 import { type NodeTable, nodeTableOf } from '../../actors/pod/node-table.ts';
-import { type Choice, choose } from '../../actors/pod/placement/choose.ts';
-import { wantedOf } from '../../actors/pod/placement/wanted.ts';
+import { type Choice, choose } from '../../actors/pod/scheduling/choose.ts';
+import { wantedOf } from '../../actors/pod/scheduling/wanted.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 

@@ -1,6 +1,7 @@
 // Services and slices as a node knows them, told by a spec.
-import type { ServiceView } from '../../actors/node/agent/services/port.ts';
-import { ServiceTable } from '../../actors/node/agent/services/table.ts';
+
+import { ServiceTable } from '../../actors/node/agent/network/services/table.ts';
+import type { ServiceView } from '../../actors/node/ports/services.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 
 export class ServiceScene {

@@ -6,12 +6,12 @@ import { appendFileSync, readFileSync } from 'node:fs';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { AGENT_LIMITS } from '../../actors/node/agent/limits.ts';
-import type { Files } from '../../actors/node/agent/ports.ts';
 import { Attachments } from '../../actors/node/agent/storage/attachments.ts';
 import { openFiles } from '../../actors/node/drivers/files/real.ts';
-import type { MachineVolume } from '../../actors/node/drivers/storage/port.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
 import { openVolumes } from '../../actors/node/drivers/volumes/real.ts';
+import type { Files } from '../../actors/node/ports/machine.ts';
+import type { MachineVolume } from '../../actors/node/ports/storage.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const PROGRAMS = ['mkfs.ext4', 'fallocate', 'losetup', 'e2fsck', 'mount', 'umount'];

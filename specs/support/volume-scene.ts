@@ -1,5 +1,5 @@
 // A node in memory whose containers can be looked into: what they have mounted, read and write.
-import type { Mount } from '../../actors/node/drivers/runtime/port.ts';
+import type { Mount } from '../../actors/node/ports/runtime.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { type Stage, type StageOptions, stage } from './fake-host.ts';
 

@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { mountsBelow } from '../../actors/node/drivers/runtime/mounts.ts';
 import { holdsWithin } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import type { MachineVolume, Storage } from '../../actors/node/drivers/storage/port.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
-import type { Volumes } from '../../actors/node/drivers/volumes/port.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
+import type { MachineVolume, Storage } from '../../actors/node/ports/storage.ts';
+import type { Volumes } from '../../actors/node/ports/volumes.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const DRIVER = 'csi-loop.troupe.dev';

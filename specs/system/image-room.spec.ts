@@ -5,15 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { mount, unmount } from '../../actors/node/drivers/runtime/mounts.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
-import {
-  LOCAL_PATH,
-  LOOP,
-  type MachineVolume,
-  type Storage,
-} from '../../actors/node/drivers/storage/port.ts';
 import { openStorage } from '../../actors/node/drivers/storage/real.ts';
-import type { Volumes } from '../../actors/node/drivers/volumes/port.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
+import { LOCAL_PATH, LOOP, type MachineVolume, type Storage } from '../../actors/node/ports/storage.ts';
+import type { Volumes } from '../../actors/node/ports/volumes.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
 
 const MIB = 2 ** 20;

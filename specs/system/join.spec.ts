@@ -3,7 +3,7 @@
 import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import type { TokenSpec } from '../../actors/cluster/joining/token.ts';
-import { machineFacts } from '../../actors/node/agent/real-machine.ts';
+import { machineFacts } from '../../actors/node/agent/real/real-machine.ts';
 import { errorText } from '../../cli/errors.ts';
 import { loadContext } from '../../daemon/context.ts';
 import { joinCluster } from '../../daemon/join/join.ts';

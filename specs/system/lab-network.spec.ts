@@ -2,7 +2,7 @@
 // n1 and n3 are neighbours and n2 is reached over VXLAN. Every pod reaches every pod by its address, every
 // machine reaches every pod, and what leaves the cluster bears the machine's own address.
 
-import { TOKEN_PATH } from '../../actors/account/automount.ts';
+import { TOKEN_PATH } from '../../actors/access/service-account/automount.ts';
 import { placesOf } from '../../lab/machines/plan.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { podWithProgram } from '../support/host-program.ts';

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { hostKinds } from 'troupe';
 import { parse } from 'yaml';
-import { machineFacts } from '../../actors/node/agent/real-machine.ts';
+import { machineFacts } from '../../actors/node/agent/real/real-machine.ts';
 import { freePort } from '../../daemon/nats-server/process.ts';
 import { placeOf } from '../../daemon/place.ts';
 import { Order } from '../../examples/kinds/order.ts';

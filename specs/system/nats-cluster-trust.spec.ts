@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
-import { machineFacts } from '../../actors/node/agent/real-machine.ts';
+import { machineFacts } from '../../actors/node/agent/real/real-machine.ts';
 import { newAuthority } from '../../daemon/nats-server/certificate.ts';
 import { issueTrust, type NatsCluster, readSeeds, startNatsCluster } from '../../daemon/nats-server/index.ts';
 import { connectNats, type NatsWorld, spreadClaims } from '../../messaging/nats/index.ts';

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { untilTaken } from '../../actors/node/agent/proxy/arrivals.ts';
+import { untilTaken } from '../../actors/node/agent/network/proxy/arrivals.ts';
 import { ipamDir } from '../../actors/node/drivers/network/cni.ts';
 import { refuseWhereLeft } from '../../actors/node/drivers/network/left-addresses.ts';
 import { realArrivals } from '../../actors/node/drivers/network/real-arrivals.ts';

@@ -2,7 +2,7 @@
 // command as a user has it.
 import { get } from 'node:http';
 import { hostname } from 'node:os';
-import { machineFacts } from '../../actors/node/agent/real-machine.ts';
+import { machineFacts } from '../../actors/node/agent/real/real-machine.ts';
 import { busybox, type RealCluster, startRealCluster, until } from '../support/real-cluster.ts';
 
 const WITHIN = { withinMs: 30_000 };

@@ -6,10 +6,10 @@ import { removeCgroup } from '../../actors/node/drivers/runtime/cgroups.ts';
 import { startContainerd } from '../../actors/node/drivers/runtime/containerd.ts';
 import { containerdPaths } from '../../actors/node/drivers/runtime/containerd-config.ts';
 import { endingLostSandboxes } from '../../actors/node/drivers/runtime/lost-sandboxes.ts';
-import type { SandboxConfig } from '../../actors/node/drivers/runtime/port.ts';
 import { commandLine, holdsWithin, shimsOf } from '../../actors/node/drivers/runtime/processes.ts';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { endStrayShims } from '../../actors/node/drivers/runtime/stray-shims.ts';
+import type { SandboxConfig } from '../../actors/node/ports/runtime.ts';
 import { systemClock } from '../../messaging/system/clock.ts';
 import { type RealRuntime, startRealRuntime } from '../support/real-runtime.ts';
 

@@ -1,5 +1,5 @@
 // The port behind which it is decided what a node may say: the kernel knows who speaks, from the subject, and asks here
-// whether that node may. What nodes are is not the kernel's: the rules are in actors/node/authority.
+// whether that node may. What nodes are is not the kernel's: the rules are in actors/access/node-authorizer.
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import type { View } from '../store/view.ts';

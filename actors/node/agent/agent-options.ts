@@ -1,29 +1,29 @@
 // What an agent is given: its ports to the machine and the cluster, what the machine has, and its bounds. Absent
 // parts are left out or take the default that is named here.
 import type { World } from '../../../messaging/ports.ts';
-import type { NameSockets } from '../drivers/dns/port.ts';
-import type { Firewall } from '../drivers/firewall/port.ts';
-import type { HealthDoors } from '../drivers/health/port.ts';
 import type { HeldAddresses } from '../drivers/network/held-addresses.ts';
 import type { PodRoutes } from '../drivers/network/routes.ts';
-import type { Prober } from '../drivers/probes/port.ts';
-import type { ApiRelay, PacketRules } from '../drivers/proxy/port.ts';
-import type { Runtime } from '../drivers/runtime/port.ts';
-import type { Storage } from '../drivers/storage/port.ts';
-import type { PodRequests } from '../drivers/subjects/port.ts';
-import type { Volumes } from '../drivers/volumes/port.ts';
+import type { NameSockets } from '../ports/dns-sockets.ts';
+import type { Firewall } from '../ports/firewall.ts';
+import type { HealthDoors } from '../ports/health-check.ts';
+import type { Cgroups, DiskUsage, Files, MachineLevels } from '../ports/machine.ts';
+import type { PodRequests } from '../ports/pod-requests.ts';
+import type { Prober } from '../ports/prober.ts';
+import type { ApiRelay, PacketRules } from '../ports/proxy.ts';
+import type { Runtime } from '../ports/runtime.ts';
+import type { Storage } from '../ports/storage.ts';
+import type { Volumes } from '../ports/volumes.ts';
+import type { Threshold } from './eviction/thresholds.ts';
 import type { ImageThresholds } from './images/thresholds.ts';
 import type { AgentLimits } from './limits.ts';
-import type { MachineIdentity } from './membership.ts';
+import type { Arrivals } from './network/proxy/arrivals.ts';
 import type { Resolver } from './pod/dns.ts';
-import type { Cgroups, DiskUsage, Files, MachineLevels } from './ports.ts';
-import type { Threshold } from './pressure/thresholds.ts';
-import type { NodeCapacity } from './promises.ts';
-import type { Arrivals } from './proxy/arrivals.ts';
-import type { NodeAddress, NodeInfo } from './registration.ts';
-import type { Reserved } from './reserved.ts';
+import type { MachineIdentity } from './registration/membership.ts';
+import type { NodeAddress, NodeInfo } from './registration/registration.ts';
+import type { NodeCapacity } from './resources/promises.ts';
+import type { Reserved } from './resources/reserved.ts';
+import type { MachineUse } from './resources/usage.ts';
 import type { Note } from './scope.ts';
-import type { MachineUse } from './usage.ts';
 
 export interface AgentOptions {
   readonly world: World;

@@ -2,16 +2,16 @@
 // volumes, and the watch over local storage. Puts the parts together; each is in a file of its own.
 import type { Bus, Random } from '../../../messaging/ports.ts';
 import type { NodeUse } from '../../../schemas/usage.ts';
-import { LogRotation, LogRotations } from './log-rotation.ts';
-import { LogStreams } from './logs.ts';
-import { type PressureOptions, PressureWatch } from './pressure/watch.ts';
-import type { Roster } from './roster.ts';
+import { type PressureOptions, PressureWatch } from './eviction/watch.ts';
+import { LogRotation, LogRotations } from './logs/log-rotation.ts';
+import { LogStreams } from './logs/logs.ts';
+import type { Roster } from './pod/roster.ts';
+import { StorageWatch } from './resources/storage.ts';
+import { type MachineUse, UsageSampler } from './resources/usage.ts';
 import type { NodeScope } from './scope.ts';
 import { StorageDesk } from './storage/desk.ts';
-import { StorageWatch } from './storage.ts';
 import { StreamDesk } from './streams/desk.ts';
 import { NodeStreams } from './streams/streams.ts';
-import { type MachineUse, UsageSampler } from './usage.ts';
 
 export interface Duties {
   readonly streams: NodeStreams;

@@ -11,10 +11,10 @@ import {
 } from '../../../messaging/telemetry/metrics.ts';
 import { endWith, isTraceparent, type SpanAttributes } from '../../../messaging/telemetry/tracer.ts';
 import type { PodStatus } from '../../../schemas/pod/pod-status.ts';
-import type { Runtime } from '../drivers/runtime/port.ts';
+import type { Runtime } from '../ports/runtime.ts';
 import type { NodeReported } from '../protocol.ts';
+import type { Roster } from './pod/roster.ts';
 import type { PodWorker } from './pod/worker.ts';
-import type { Roster } from './roster.ts';
 
 const START = 'pod_start_duration_seconds';
 const START_BUCKETS = [0.05, 0.1, 0.25, 0.5, 1, 2, 5, 10, 30, 60, 120, 300];

@@ -3,7 +3,7 @@
 // claim which is its own, and both come to the same. Pure.
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
-import { isSelectedBy } from '../../pod/placement/node-affinity.ts';
+import { isSelectedBy } from '../../pod/scheduling/node-affinity.ts';
 import { askedOf, isSelected, mismatch } from '../fit.ts';
 import type { KnownClaim, KnownNode, StorageTable } from '../table.ts';
 import { namedSource } from './data-source.ts';

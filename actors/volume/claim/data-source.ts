@@ -4,7 +4,7 @@ import { bytesOf } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import { SNAPSHOT_GROUP } from '../../../schemas/volume/snapshot.ts';
-import { isSelectedBy } from '../../pod/placement/node-affinity.ts';
+import { isSelectedBy } from '../../pod/scheduling/node-affinity.ts';
 import { isEnding } from '../finalizers.ts';
 import type { ContentSource } from '../protocol.ts';
 import { managerOf } from '../snapshot/object.ts';

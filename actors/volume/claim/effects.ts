@@ -9,8 +9,8 @@ import type { EffectScope, Occurrence, PerformEffect } from '../../kernel/regist
 import { catchUp } from '../catch-up.ts';
 import { secretsFor } from '../driver-secrets.ts';
 import { askMaker } from '../makers.ts';
-import type { VolumeClaimAnswer } from '../persistent/events.ts';
-import { deferredExpansionBytes, PROVISIONED_BY } from '../persistent/object.ts';
+import type { VolumeClaimAnswer } from '../persistent-volume/events.ts';
+import { deferredExpansionBytes, PROVISIONED_BY } from '../persistent-volume/object.ts';
 import { type Expand, ExpandAnswer, type VolumeSource } from '../protocol.ts';
 import { storageTableOf } from '../table.ts';
 import { provision } from './provision.ts';

@@ -9,7 +9,7 @@ import type { Occurrence } from '../../kernel/registry/definition.ts';
 import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
 import { CLAIM_PROTECTION, isEnding, isProtectedBy, letGo, protectedBy } from '../finalizers.ts';
 import { isLarger } from '../fit.ts';
-import { DETACH_WITHIN_MS } from '../persistent/attachments.ts';
+import { DETACH_WITHIN_MS } from '../persistent-volume/attachments.ts';
 import type { ClaimEvent, Order, Waits } from './events.ts';
 import { boundTo, orderedBy, withClass, withoutNode } from './object.ts';
 

@@ -8,7 +8,7 @@ import type { PerformEffect } from '../../kernel/registry/definition.ts';
 import { readKept } from '../../kernel/store/kept.ts';
 import { catchUp } from '../catch-up.ts';
 import type { Waits } from '../claim/events.ts';
-import type { ContentClaimAnswer } from '../content/events.ts';
+import type { ContentClaimAnswer } from '../snapshot-content/events.ts';
 import { storageTableOf } from '../table.ts';
 import type { SnapshotContext } from './machine.ts';
 import { contentFor, contentNameFor } from './object.ts';

@@ -4,10 +4,10 @@ import type { HorizontalPodAutoscaler } from '../../../schemas/autoscaler/spec.t
 import { hasCode } from '../../../schemas/errors.ts';
 import { groupOf } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { entriesIn } from '../../admission/namespaced.ts';
 import { notFound } from '../../kernel/api/verbs.ts';
 import { readModel } from '../../kernel/dispatch/read-model.ts';
 import type { EffectScope } from '../../kernel/registry/definition.ts';
-import { entriesIn } from '../../policy/namespaced.ts';
 import { replicasPatch, scaleOf } from '../scale.ts';
 import type { AutoscalerEvent, Rescale } from './events.ts';
 import { readMetrics } from './metrics.ts';

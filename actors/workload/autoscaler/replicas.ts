@@ -3,8 +3,8 @@ import type { AutoscalerSpec, MetricTarget, MetricValue } from '../../../schemas
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { addQuantities, nanosOf } from '../../../schemas/quantity.ts';
 import type { NodeUse } from '../../../schemas/usage.ts';
-import { isPodReady } from '../../disruption/budgets.ts';
 import { isSidecar } from '../../pod/amounts.ts';
+import { isPodReady } from '../../pod/disruption/budgets.ts';
 
 /** For this long after a pod starts, its CPU usage counts only if it was ready for the whole sample. */
 const CPU_STARTUP_MS = 300_000;

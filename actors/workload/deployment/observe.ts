@@ -8,7 +8,7 @@ import { stateOf } from '../../kernel/store/record.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { type Adoptable, Adoption } from '../adoption.ts';
 import { requeueAfter } from '../back-off.ts';
-import type { SetContext } from '../set/plan.ts';
+import type { SetContext } from '../replicaset/plan.ts';
 import type { DeploymentSeen, SetSeen } from './events.ts';
 import type { DeploymentContext } from './plan.ts';
 import { textOf } from './template.ts';

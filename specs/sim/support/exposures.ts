@@ -1,6 +1,6 @@
 // What simulated clients want of Services beside those by which nodes are checked: a few names that race for fewer node
 // ports and addresses, come and go, and change their types and ports while they are there.
-import { poolConfig } from '../../../actors/service/balancer/config.ts';
+import { poolConfig } from '../../../actors/service/load-balancer/config.ts';
 import type { Random } from '../../../messaging/ports.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { NAMESPACE } from './kinds.ts';

@@ -2,7 +2,7 @@
 // commit, some when an order is obeyed or a write is acknowledged, the rest when all has healed. A check
 // never throws into the code it watches: it ends the simulation.
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
-import type { ContainerStatus } from '../../../actors/node/drivers/runtime/port.ts';
+import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
 import type { Acknowledged } from '../../../lab/sim/process.ts';
 import { NEVER } from '../../../messaging/buckets.ts';
 import type { Entry } from '../../../messaging/ports.ts';

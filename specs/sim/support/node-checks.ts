@@ -1,6 +1,6 @@
 // What must hold on the machines at each start and stop of a container: where a pod runs, in which order, and on how
 // much of a machine. Asks the nodes themselves, not what the cluster believes of them.
-import type { ContainerStatus } from '../../../actors/node/drivers/runtime/port.ts';
+import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
 import { requestsOf } from '../../../actors/pod/requests.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';

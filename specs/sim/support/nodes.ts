@@ -4,7 +4,7 @@
 import { DNS_LIMITS } from '../../../actors/node/drivers/dns/limits.ts';
 import { gatewayAddress } from '../../../actors/node/drivers/network/gateway.ts';
 import type { PodRoute } from '../../../actors/node/drivers/network/routes.ts';
-import type { ContainerStatus } from '../../../actors/node/drivers/runtime/port.ts';
+import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
 import type { SimCluster } from '../../../lab/sim/cluster.ts';
 import { Member } from '../../../lab/sim/member.ts';
 import { SimNode } from '../../../lab/sim/node.ts';

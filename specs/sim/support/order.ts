@@ -1,5 +1,5 @@
 // In which order a pod's containers may start and stop, judged from what the runtime has of them. Pure.
-import type { ContainerStatus } from '../../../actors/node/drivers/runtime/port.ts';
+import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
 import type { Container } from '../../../schemas/pod/container.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 

@@ -1,10 +1,11 @@
 // Faults planted in what a node owes its cluster: its name, its pods, its routes, its range of addresses; and in what
 // Services owe each other.
-import { Membership } from '../../../actors/node/agent/membership.ts';
-import { Drain } from '../../../actors/node/agent/proxy/drain.ts';
-import { ServiceProxy } from '../../../actors/node/agent/proxy/proxy.ts';
-import { Roster } from '../../../actors/node/agent/roster.ts';
-import { Peers } from '../../../actors/node/drivers/network/peers.ts';
+
+import { Peers } from '../../../actors/node/agent/network/peers.ts';
+import { Drain } from '../../../actors/node/agent/network/proxy/drain.ts';
+import { ServiceProxy } from '../../../actors/node/agent/network/proxy/proxy.ts';
+import { Roster } from '../../../actors/node/agent/pod/roster.ts';
+import { Membership } from '../../../actors/node/agent/registration/membership.ts';
 import { nodeEffects } from '../../../actors/node/effects.ts';
 import { free } from '../../../actors/service/claim-key.ts';
 import { ClaimSweep } from '../../../actors/service/sweep.ts';

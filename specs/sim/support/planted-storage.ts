@@ -4,7 +4,7 @@
 import type { PerformEffect } from '../../../actors/kernel/registry/definition.ts';
 import { NodeTable } from '../../../actors/pod/node-table.ts';
 import { PersistentVolumeClaim } from '../../../actors/volume/claim/actor.ts';
-import { volumeMachine } from '../../../actors/volume/persistent/machine.ts';
+import { volumeMachine } from '../../../actors/volume/persistent-volume/machine.ts';
 import { type Planted, replaced } from './planting.ts';
 import { CALM, type Swarm } from './swarm.ts';
 

@@ -4,10 +4,10 @@
 import { decode, encode } from 'dns-packet';
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import { AGENT_LIMITS } from '../../../actors/node/agent/limits.ts';
-import { routesOf } from '../../../actors/node/agent/proxy/compile.ts';
-import { RouteTable } from '../../../actors/node/agent/proxy/route-table.ts';
-import { ServiceTable } from '../../../actors/node/agent/services/table.ts';
-import type { PortRoute, PortRoutes, Target } from '../../../actors/node/drivers/proxy/port.ts';
+import { routesOf } from '../../../actors/node/agent/network/proxy/compile.ts';
+import { RouteTable } from '../../../actors/node/agent/network/proxy/route-table.ts';
+import { ServiceTable } from '../../../actors/node/agent/network/services/table.ts';
+import type { PortRoute, PortRoutes, Target } from '../../../actors/node/ports/proxy.ts';
 import { CLAIM_PLURALS, claimIn, claimKey } from '../../../actors/service/claim-key.ts';
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';

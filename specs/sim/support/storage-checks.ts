@@ -1,7 +1,7 @@
 // What must hold of volumes: each is one claim's, those of one pod are in one pod, for a claim there is one volume, and
 // what is to be kept is never removed. Looks at what is stored and at what machines make, remove and run.
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
-import type { VolumeContext } from '../../../actors/volume/persistent/machine.ts';
+import type { VolumeContext } from '../../../actors/volume/persistent-volume/machine.ts';
 import { claimKey, claimsOf } from '../../../actors/volume/uses.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';

@@ -1,5 +1,5 @@
 // When hosts take nodes for lost, as it is read from a command line.
-import { thresholdsOf } from '../../../actors/node/agent/pressure/thresholds.ts';
+import { thresholdsOf } from '../../../actors/node/agent/eviction/thresholds.ts';
 import { livenessOf } from '../../../cli/up/liveness-flags.ts';
 import { evictionHardOf, nodeLimitsOf } from '../../../cli/up/node-flags.ts';
 

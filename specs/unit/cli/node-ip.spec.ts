@@ -1,5 +1,5 @@
 // The address that a node is given where it is started: one that its machine has, and what the node says that it has.
-import { machineFacts } from '../../../actors/node/agent/real-machine.ts';
+import { machineFacts } from '../../../actors/node/agent/real/real-machine.ts';
 import { nodeIpOf } from '../../../cli/up/node-flags.ts';
 import { settingsOf } from '../../../cli/up/settings.ts';
 

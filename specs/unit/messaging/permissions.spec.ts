@@ -1,5 +1,5 @@
 // The table of what each kind of NATS user may: read as a whole, since one wide entry would open everything.
-import type { ReferencedPlural } from '../../../actors/node/agent/references/port.ts';
+import type { ReferencedPlural } from '../../../actors/node/ports/references.ts';
 import { HOST_SYSTEM_PERMISSIONS, inboxOf, permissionsOf } from '../../../messaging/permissions.ts';
 
 test('a node may speak below its own name, hear its own orders and answers, and follow facts and drains', () => {

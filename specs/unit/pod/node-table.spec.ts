@@ -1,5 +1,5 @@
 // What a host believes its nodes hold, over the life of pods that come, go, and go while they are being placed.
-import { wantedOf } from '../../../actors/pod/placement/wanted.ts';
+import { wantedOf } from '../../../actors/pod/scheduling/wanted.ts';
 import { nodeObject, podObject, SpecScene } from '../../support/scene.ts';
 
 const web = podObject('web', { requests: { cpu: '500m' } });

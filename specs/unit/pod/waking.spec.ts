@@ -1,7 +1,7 @@
 // Pods that no node takes, in conversation: a change that may help wakes them at once, those of the highest rank and age
 // first, and a change that cannot help wakes nobody.
 import type { RunningHost } from '../../../actors/host.ts';
-import { WAKER } from '../../../actors/pod/waiting/waker.ts';
+import { WAKER } from '../../../actors/pod/scheduling/queue/waker.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
 

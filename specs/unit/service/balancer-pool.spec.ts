@@ -1,8 +1,8 @@
 // The addresses of load balancers as they are written, what is planned with them, and who answers for which.
 import fc from 'fast-check';
-import { poolConfig, poolIn } from '../../../actors/service/balancer/config.ts';
-import { announcerFor, planAddress } from '../../../actors/service/balancer/plan.ts';
-import { balancerPool } from '../../../actors/service/balancer/pool.ts';
+import { poolConfig, poolIn } from '../../../actors/service/load-balancer/config.ts';
+import { announcerFor, planAddress } from '../../../actors/service/load-balancer/plan.ts';
+import { balancerPool } from '../../../actors/service/load-balancer/pool.ts';
 import { offersFor } from '../../../actors/service/ranges.ts';
 import { loadBalancerPoolOf } from '../../../cli/up/service-flags.ts';
 

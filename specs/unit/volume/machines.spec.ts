@@ -2,9 +2,9 @@
 // it is deleted.
 import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
 import { claimMachine } from '../../../actors/volume/claim/machine.ts';
-import { contentMachine } from '../../../actors/volume/content/machine.ts';
-import { volumeMachine } from '../../../actors/volume/persistent/machine.ts';
+import { volumeMachine } from '../../../actors/volume/persistent-volume/machine.ts';
 import { snapshotMachine } from '../../../actors/volume/snapshot/machine.ts';
+import { contentMachine } from '../../../actors/volume/snapshot-content/machine.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { claim, snapshot, snapshotContent, volume } from '../../support/storage-world.ts';
 

@@ -1,6 +1,6 @@
 // Both halves together, on the manual clock: the actors of claims and volumes, and the agent of a node that makes them,
 // mounts them and takes them off again.
-import type { Mount } from '../../../actors/node/drivers/runtime/port.ts';
+import type { Mount } from '../../../actors/node/ports/runtime.ts';
 import { startSimulatedNode } from '../../../library/simulated-node.ts';
 import { claim, podUsing, StorageWorld, storageClass } from '../../support/storage-world.ts';
 

@@ -1,7 +1,7 @@
 // What a ReplicaSet decides from a count of its pods, and whom it lets go first.
-import type { Member } from '../../../actors/workload/set/events.ts';
-import { isNews, NOT_COUNTED, planOf, type SetContext } from '../../../actors/workload/set/plan.ts';
-import { type KnownPod, ranked } from '../../../actors/workload/set/ranking.ts';
+import type { Member } from '../../../actors/workload/replicaset/events.ts';
+import { isNews, NOT_COUNTED, planOf, type SetContext } from '../../../actors/workload/replicaset/plan.ts';
+import { type KnownPod, ranked } from '../../../actors/workload/replicaset/ranking.ts';
 import { replicaSet } from '../../support/workloads.ts';
 
 const context = (replicas: number, more: Partial<SetContext> = {}): SetContext => {

@@ -1,10 +1,10 @@
 // The chart of DaemonSets and StatefulSets as a graph, and what it asks for: each pod once, nothing for a while after a
 // refusal, and again what nothing has come of.
 import { type Step, Stepper } from '../../../actors/kernel/activation/step.ts';
-import { StatefulSet } from '../../../actors/workload/stateful/actor.ts';
-import { planOf, type StatefulContext } from '../../../actors/workload/stateful/plan.ts';
-import type { PodSeen } from '../../../actors/workload/upkeep/events.ts';
-import { templateHash } from '../../../actors/workload/upkeep/hash.ts';
+import type { PodSeen } from '../../../actors/workload/revisioned-set/events.ts';
+import { templateHash } from '../../../actors/workload/revisioned-set/hash.ts';
+import { StatefulSet } from '../../../actors/workload/statefulset/actor.ts';
+import { planOf, type StatefulContext } from '../../../actors/workload/statefulset/plan.ts';
 import { statefulSet } from '../../support/workloads.ts';
 
 const stepper = new Stepper(StatefulSet.machine);

@@ -2,7 +2,7 @@
 // thrown as a ConfigProblem, which users see as CreateContainerConfigError.
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import type { ContainerConfig } from '../../drivers/runtime/port.ts';
+import type { ContainerConfig } from '../../ports/runtime.ts';
 import { containerBounds } from '../pod/bounds.ts';
 import { oomScoreAdjustOf } from '../pod/qos.ts';
 import { namespacesOf, podLabels } from '../pod/sandbox.ts';

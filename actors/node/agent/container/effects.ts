@@ -12,7 +12,7 @@ import {
   type Mount,
   runtimeErrorKind,
   type SandboxConfig,
-} from '../../drivers/runtime/port.ts';
+} from '../../ports/runtime.ts';
 import { ensureImage, imageOf } from '../images/ensure.ts';
 import { ephemeralOf } from '../pod/containers.ts';
 import type { PodPlace } from '../pod/downward.ts';

@@ -3,8 +3,8 @@
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
+import type { Files } from '../../ports/machine.ts';
 import { seccompPath } from '../pod/sandbox.ts';
-import type { Files } from '../ports.ts';
 
 /** Throws, with the profile's name, when the container asks for a profile that cannot be used. */
 export async function checkSeccompProfile(files: Files, pod: Pod, container: Container): Promise<void> {

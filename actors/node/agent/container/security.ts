@@ -2,7 +2,7 @@
 // the pod's. Pure; what must not run so is thrown as a ConfigProblem.
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import type { ContainerSecurity } from '../../drivers/runtime/port.ts';
+import type { ContainerSecurity } from '../../ports/runtime.ts';
 import { groupsOf, seccompOf } from '../pod/sandbox.ts';
 import type { NodeScope } from '../scope.ts';
 

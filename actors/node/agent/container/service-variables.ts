@@ -2,7 +2,7 @@
 // namespace, and of the Service `kubernetes` always. They are those of the moment in which the container is made. Pure.
 import { hasAddress } from '../../../../schemas/service/defaults.ts';
 import type { Service } from '../../../../schemas/service/kind.ts';
-import type { ServiceView } from '../services/port.ts';
+import type { ServiceView } from '../../ports/services.ts';
 
 /** What every container is told of. */
 const ALWAYS = { namespace: 'default', name: 'kubernetes' };

@@ -2,7 +2,7 @@
 // with `*` in its parts, and by the beginning of the path, as kubelet matches. Pure. No text of a credential may get
 // into a message of an error.
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { RegistryAuth } from '../../drivers/runtime/port.ts';
+import type { RegistryAuth } from '../../ports/runtime.ts';
 
 export interface RegistryCredential {
   /** Host, with port and path where given: `*.example.io/team`. */

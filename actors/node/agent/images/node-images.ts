@@ -1,6 +1,6 @@
 // All that one node does about images: pulls them, remembers their use, removes them when the disk fills up,
 // says which there are.
-import type { DiskUsage } from '../ports.ts';
+import type { DiskUsage } from '../../ports/machine.ts';
 import type { Images, NodeScope } from '../scope.ts';
 import { ImageCollector } from './collector.ts';
 import { ImagePuller, type Pulled, type PullOrder } from './puller.ts';

@@ -1,7 +1,7 @@
 // Tells the world how far a pull has come, as facts of the pod that waits for it: the first and the last always, those
 // between at most one a second. News only: nobody decides anything by it.
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import type { PullProgress } from '../../drivers/runtime/port.ts';
+import type { PullProgress } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
 
 export class PullReport {

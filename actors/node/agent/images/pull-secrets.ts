@@ -4,7 +4,7 @@
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import type { RegistryAuth } from '../../drivers/runtime/port.ts';
+import type { RegistryAuth } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
 import { credentialsFor, type RegistryCredential, readDockerConfig } from './docker-config.ts';
 

@@ -4,9 +4,9 @@
 
 import type { Clock } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import { type PullProgress, type RegistryAuth, runtimeErrorKind } from '../../drivers/runtime/port.ts';
+import { type PullProgress, type RegistryAuth, runtimeErrorKind } from '../../ports/runtime.ts';
 import type { AgentLimits } from '../limits.ts';
-import type { RuntimeLink } from '../runtime-link.ts';
+import type { RuntimeLink } from '../runtime/runtime-link.ts';
 
 export interface PullOrder {
   readonly image: string;

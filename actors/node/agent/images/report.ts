@@ -2,7 +2,7 @@
 // was pulled or removed, and now and then, since others may do so, too. Tells only what has changed; removes nothing.
 import type { NodeStatus } from '../../../../schemas/node.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
-import type { Image } from '../../drivers/runtime/port.ts';
+import type { Image } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
 
 export type ReportedImages = NonNullable<NodeStatus['images']>;

@@ -1,7 +1,7 @@
 // How full a disk may get before unused images go, and which of them go first. Pure.
 
-import type { Image } from '../../drivers/runtime/port.ts';
-import type { DiskSpace } from '../ports.ts';
+import type { DiskSpace } from '../../ports/machine.ts';
+import type { Image } from '../../ports/runtime.ts';
 import type { ImageUse } from './uses.ts';
 
 /** Percent of the disk in use. */

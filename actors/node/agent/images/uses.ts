@@ -1,8 +1,8 @@
 // When each image of this machine was first seen and last used, kept in a private file so that an agent that comes
 // anew knows what was not used for longest. Decides nothing about removing.
 import type { Clock } from '../../../../messaging/ports.ts';
-import type { Image } from '../../drivers/runtime/port.ts';
-import type { Files } from '../ports.ts';
+import type { Files } from '../../ports/machine.ts';
+import type { Image } from '../../ports/runtime.ts';
 
 /** Epoch milliseconds. */
 export interface ImageUse {

@@ -3,8 +3,8 @@
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import { limitOf, podLimit, podRequest, requestOf } from '../../../pod/amounts.ts';
-import type { ContainerResources } from '../../drivers/runtime/port.ts';
-import type { CgroupBounds } from '../ports.ts';
+import type { CgroupBounds } from '../../ports/machine.ts';
+import type { ContainerResources } from '../../ports/runtime.ts';
 
 export const CPU_PERIOD_MICROS = 100_000;
 /** The least that Linux takes. */

@@ -3,7 +3,7 @@
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { formatBytes, nanosOf } from '../../../../schemas/quantity.ts';
-import type { NodeCapacity } from '../promises.ts';
+import type { NodeCapacity } from '../resources/promises.ts';
 
 /** What the node knows of the pod beside its object. */
 export interface PodPlace {

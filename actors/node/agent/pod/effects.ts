@@ -5,7 +5,7 @@ import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Effect } from '../../../kernel/activation/step.ts';
 import { backOff } from '../../../kernel/limits.ts';
-import { runtimeErrorKind, type SandboxConfig } from '../../drivers/runtime/port.ts';
+import { runtimeErrorKind, type SandboxConfig } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
 import { leftOf } from '../time-left.ts';
 import { podBounds } from './bounds.ts';

@@ -3,8 +3,8 @@
 import { decode, encode } from '../../../../messaging/envelope.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
+import type { Files } from '../../ports/machine.ts';
 import type { Health, Observation } from '../container/run.ts';
-import type { Files } from '../ports.ts';
 import type { PodFailure } from './events.ts';
 
 export interface KeptPod {

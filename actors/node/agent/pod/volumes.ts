@@ -1,6 +1,6 @@
 // Ties a pod's volumes to its worker: what they hear of the pod, and what the pod's machine hears of them.
 import type { Container } from '../../../../schemas/pod/container.ts';
-import type { Mount } from '../../drivers/runtime/port.ts';
+import type { Mount } from '../../ports/runtime.ts';
 import { PodVolumes } from '../volumes/pod-volumes.ts';
 import { evict } from './eviction.ts';
 import type { PodWorker } from './worker.ts';

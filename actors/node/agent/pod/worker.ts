@@ -7,7 +7,7 @@ import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodStatus } from '../../../../schemas/pod/pod-status.ts';
 import { Cell } from '../../../kernel/activation/cell.ts';
 import type { State } from '../../../kernel/activation/step.ts';
-import type { SandboxConfig } from '../../drivers/runtime/port.ts';
+import type { SandboxConfig } from '../../ports/runtime.ts';
 import type { Health } from '../container/run.ts';
 import type { ContainerUnit, UnitScope } from '../container/unit.ts';
 import { RememberedReferences } from '../references/remembered.ts';

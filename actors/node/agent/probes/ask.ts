@@ -3,8 +3,8 @@
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { HttpGetAction, Probe } from '../../../../schemas/pod/probe.ts';
-import { type HttpQuestion, LONGEST_BODY_BYTES } from '../../drivers/probes/port.ts';
-import { runtimeErrorKind } from '../../drivers/runtime/port.ts';
+import { type HttpQuestion, LONGEST_BODY_BYTES } from '../../ports/prober.ts';
+import { runtimeErrorKind } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
 import type { ProbeEvent } from './machine.ts';
 

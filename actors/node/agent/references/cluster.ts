@@ -5,9 +5,9 @@ import { keyOf } from '../../../../messaging/identity.ts';
 import type { Bus, Clock, Random, Subscription, Timer } from '../../../../messaging/ports.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
+import type { Reference, References } from '../../ports/references.ts';
+import type { Wire } from '../api/wire.ts';
 import type { AgentLimits } from '../limits.ts';
-import type { Wire } from '../wire.ts';
-import type { Reference, References } from './port.ts';
 
 /** What a deleted or missing object has in the place of a version. */
 const NONE = '';

@@ -3,7 +3,7 @@
 import { keyOf } from '../../../../messaging/identity.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import type { Reference, References } from './port.ts';
+import type { Reference, References } from '../../ports/references.ts';
 
 export class RememberedReferences {
   private readonly references: References;

@@ -5,10 +5,10 @@
 import { hasCode } from '../../../../schemas/errors.ts';
 import { backOff } from '../../../kernel/limits.ts';
 import type { AttachAnswer, Expand, ExpandAnswer, MeasureAnswer } from '../../../volume/protocol.ts';
-import type { MachineVolume, Storage, VolumeUse } from '../../drivers/storage/port.ts';
-import { VolumeProblem } from '../../drivers/volumes/port.ts';
+import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
+import { VolumeProblem } from '../../ports/volumes.ts';
+import type { Wire } from '../api/wire.ts';
 import type { NodeScope } from '../scope.ts';
-import type { Wire } from '../wire.ts';
 import { type KeptUse, type KeptVolume, readKeptVolumes, writeKeptVolume } from './kept.ts';
 import { Steps } from './steps.ts';
 

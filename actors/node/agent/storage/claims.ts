@@ -6,10 +6,10 @@ import type { Volume } from '../../../../schemas/pod/volume.ts';
 import type { ClaimStatus } from '../../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../../schemas/volume/claim-spec.ts';
 import type { VolumeSpec } from '../../../../schemas/volume/persistent-volume.ts';
-import { deferredExpansionBytes } from '../../../volume/persistent/object.ts';
+import { deferredExpansionBytes } from '../../../volume/persistent-volume/object.ts';
 import { claimNameOf } from '../../../volume/uses.ts';
-import type { MachineVolume, VolumeUse } from '../../drivers/storage/port.ts';
-import { VolumeProblem } from '../../drivers/volumes/port.ts';
+import type { MachineVolume, VolumeUse } from '../../ports/storage.ts';
+import { VolumeProblem } from '../../ports/volumes.ts';
 import { allContainersOf } from '../pod/containers.ts';
 
 /** Each pod has a folder of its own. */

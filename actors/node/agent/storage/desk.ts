@@ -2,7 +2,7 @@
 // time goes on and is answered as under way; whoever asks again hears how it went. Nothing is removed that a pod has.
 import type { Clock, Timer } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import { VolumeProblem } from '../../drivers/volumes/port.ts';
+import { VolumeProblem } from '../../ports/volumes.ts';
 import {
   readExpand,
   readMeasure,
@@ -10,7 +10,7 @@ import {
   readSnapshot,
   readUnprovision,
   readUnsnapshot,
-} from '../events.ts';
+} from '../api/events.ts';
 import type { AgentLimits } from '../limits.ts';
 import type { Attachments } from './attachments.ts';
 

@@ -2,8 +2,8 @@
 // first step is taken and removed after the last. With it a restarted agent knows what it has to take away, or to go
 // on with.
 import { decode, encode } from '../../../../messaging/envelope.ts';
-import type { MachineVolume } from '../../drivers/storage/port.ts';
-import type { Files } from '../ports.ts';
+import type { Files } from '../../ports/machine.ts';
+import type { MachineVolume } from '../../ports/storage.ts';
 
 export interface KeptUse {
   readonly uid: string;

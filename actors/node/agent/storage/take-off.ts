@@ -1,8 +1,8 @@
 // Takes every persistent volume off a machine whose agent is gone for good, from what the agent has written down.
 // What the volumes hold stays. A step that fails or hangs is told, and does not keep the others.
 import type { Clock } from '../../../../messaging/ports.ts';
-import type { Storage } from '../../drivers/storage/port.ts';
-import type { Files } from '../ports.ts';
+import type { Files } from '../../ports/machine.ts';
+import type { Storage } from '../../ports/storage.ts';
 import { readKeptVolumes, writeKeptVolume } from './kept.ts';
 import { Steps } from './steps.ts';
 

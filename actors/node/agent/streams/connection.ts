@@ -1,7 +1,7 @@
 // Joins a stream to a connection into a pod, each way closed by itself. It ends when the pod's side has said all.
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { ByteStream } from '../../../../messaging/stream/index.ts';
-import type { Connection } from '../../drivers/runtime/port.ts';
+import type { Connection } from '../../ports/runtime.ts';
 
 /** A refusal is told in a stream of its own, which may come a moment after the end of the empty data. */
 const REFUSAL_MS = 1_000;

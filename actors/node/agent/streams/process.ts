@@ -2,7 +2,7 @@
 // side is read faster than the other takes.
 import type { ByteStream } from '../../../../messaging/stream/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { Process, TerminalSize } from '../../drivers/runtime/port.ts';
+import type { Process, TerminalSize } from '../../ports/runtime.ts';
 
 const LARGEST_SIZE = 65_535;
 

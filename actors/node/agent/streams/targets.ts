@@ -1,8 +1,8 @@
 // Finds what a stream is about: the pod, the container that runs, the sandbox with the network; says in Kubernetes'
 // words when there is none, and notices when it is no more.
 import { TroupeError } from '../../../../schemas/errors.ts';
+import type { Roster } from '../pod/roster.ts';
 import type { PodWorker } from '../pod/worker.ts';
-import type { Roster } from '../roster.ts';
 
 export interface PodTarget {
   /** Empty: whichever pod has the name. */

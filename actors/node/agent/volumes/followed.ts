@@ -2,7 +2,7 @@
 // Keeps no value of a ConfigMap or Secret.
 import { keyOf } from '../../../../messaging/identity.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
-import type { Reference, ReferencedPlural, References } from '../references/port.ts';
+import type { Reference, ReferencedPlural, References } from '../../ports/references.ts';
 
 export class FollowedObjects {
   private readonly references: References;

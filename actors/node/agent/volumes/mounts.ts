@@ -4,13 +4,13 @@ import { posix } from 'node:path';
 import type { Container, VolumeMount } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
-import type { Device, Mount } from '../../drivers/runtime/port.ts';
-import { VolumeProblem, type Volumes } from '../../drivers/volumes/port.ts';
+import type { Device, Mount } from '../../ports/runtime.ts';
+import { partsOf } from '../../ports/volume-paths.ts';
+import { VolumeProblem, type Volumes } from '../../ports/volumes.ts';
 import { expandVariables } from '../container/environment.ts';
 import { ConfigProblem } from '../container/security.ts';
 import { containersOf } from '../pod/containers.ts';
 import { useOf } from '../storage/claims.ts';
-import { partsOf } from './paths.ts';
 import { folderOf, isOfFiles, podFolder } from './sources.ts';
 
 const PROPAGATION = {

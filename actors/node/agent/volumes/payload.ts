@@ -3,9 +3,9 @@
 import type { KubeObject } from '../../../../schemas/object.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
-import { type Payload, type VolumeFile, VolumeProblem } from '../../drivers/volumes/port.ts';
+import type { ReferencedPlural } from '../../ports/references.ts';
+import { type Payload, type VolumeFile, VolumeProblem } from '../../ports/volumes.ts';
 import { fieldText, type PodPlace, resourceText } from '../pod/downward.ts';
-import type { ReferencedPlural } from '../references/port.ts';
 import { projectionsOf } from './sources.ts';
 
 const DEFAULT_MODE = 0o644;

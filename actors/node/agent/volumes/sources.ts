@@ -3,9 +3,9 @@
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
 import { claimNameOf } from '../../../volume/uses.ts';
-import { IN_MEMORY } from '../../drivers/volumes/port.ts';
+import type { Reference } from '../../ports/references.ts';
+import { IN_MEMORY } from '../../ports/volumes.ts';
 import { allContainersOf } from '../pod/containers.ts';
-import type { Reference } from '../references/port.ts';
 import { claimPath } from '../storage/claims.ts';
 
 const FOLDER = 'pods';

@@ -2,10 +2,10 @@
 // which of the two counts, are Kubernetes'. What a run needs for that is found again from the runtime's labels alone.
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import type { ContainerStatus, Mount } from '../../drivers/runtime/port.ts';
-import type { Volumes } from '../../drivers/volumes/port.ts';
+import type { ContainerStatus, Mount } from '../../ports/runtime.ts';
+import type { Volumes } from '../../ports/volumes.ts';
 import { logPathOf } from '../container/config.ts';
-import { LogView } from '../log-lines.ts';
+import { LogView } from '../logs/log-lines.ts';
 import { isUid } from '../pod/kept.ts';
 import { logFolderOf } from '../pod/sandbox.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';

@@ -4,7 +4,7 @@ import type { Timer } from '../../../../messaging/ports.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
 import { DEFAULT_ACCOUNT, ROOT_CA, type TokenRequest } from '../../../../schemas/service-account.ts';
-import { accountOf, PROVISIONAL_VOLUME } from '../../../account/automount.ts';
+import { accountOf, PROVISIONAL_VOLUME } from '../../../access/service-account/automount.ts';
 import { backOff } from '../../../kernel/limits.ts';
 import type { PayloadView } from './payload.ts';
 import type { PodVolumesOptions } from './pod-volumes.ts';

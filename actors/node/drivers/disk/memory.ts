@@ -1,5 +1,5 @@
 // The DiskUsage port in memory: a disk of a given size, of which others say how much they use.
-import type { DiskUsage } from '../../agent/ports.ts';
+import type { DiskUsage } from '../../ports/machine.ts';
 
 export interface MemoryDiskOptions {
   /** Where it is mounted. Default: `/`. */

@@ -1,6 +1,6 @@
 // The DiskUsage port on this machine: asks the kernel how full a file system is. Reads only.
 import { statfs } from 'node:fs/promises';
-import type { DiskUsage } from '../../agent/ports.ts';
+import type { DiskUsage } from '../../ports/machine.ts';
 
 export const realDisk: DiskUsage = {
   async space(mountpoint) {

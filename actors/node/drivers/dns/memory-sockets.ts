@@ -1,7 +1,7 @@
 // The twin of the sockets for names: servers and questions on a network in memory. Datagrams are as long as they are.
 import type { Clock } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { Answering, Exchange, NameListener, NameSockets, Place } from './port.ts';
+import type { Answering, Exchange, NameListener, NameSockets, Place } from '../../ports/dns-sockets.ts';
 
 /** What the sockets of one network share. */
 export class MemoryNameSockets implements NameSockets {

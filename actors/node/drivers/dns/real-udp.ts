@@ -1,8 +1,8 @@
 // Takes questions by UDP. What comes while too many are being answered is dropped: who asks asks again.
 import { createSocket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
+import type { Answering, Place } from '../../ports/dns-sockets.ts';
 import type { DnsLimits } from './limits.ts';
-import type { Answering, Place } from './port.ts';
 
 export interface ListenOptions {
   readonly place: Place;

@@ -1,6 +1,6 @@
 // The Files port in memory: for simulation and embedded clusters. As strict about paths as the real one.
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { Files } from '../../agent/ports.ts';
+import type { Files } from '../../ports/machine.ts';
 import { Bell } from './bell.ts';
 import { checkPath } from './paths.ts';
 

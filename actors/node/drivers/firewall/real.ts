@@ -1,10 +1,10 @@
 // The Firewall port on nft(8). The node's table exists only while one of its pods is isolated.
 import { TroupeError } from '../../../../schemas/errors.ts';
+import type { Firewall, FirewallRules } from '../../ports/firewall.ts';
 import { refusalIn } from '../network/nftables/real-rules.ts';
 import { noTable, removeTable } from '../network/nftables/remove-table.ts';
 import type { Run } from '../network/real-routes.ts';
 import { runProgram } from '../runtime/programs.ts';
-import type { Firewall, FirewallRules } from './port.ts';
 import { policyTable, tableText } from './table.ts';
 
 const BRIDGE_SETTINGS = ['bridge-nf-call-iptables', 'bridge-nf-call-ip6tables'];

@@ -1,6 +1,6 @@
 // The twin of the ports at which a machine is asked about its pods.
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { HealthAnswer, HealthDoors } from './port.ts';
+import type { HealthAnswer, HealthDoors } from '../../ports/health-check.ts';
 
 export class MemoryHealthDoors implements HealthDoors {
   private readonly doors = new Map<number, () => HealthAnswer>();

@@ -2,7 +2,7 @@
 // request, takes nothing from the others.
 import { createServer } from 'node:http';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { HealthDoors } from './port.ts';
+import type { HealthDoors } from '../../ports/health-check.ts';
 
 const REQUEST_MS = 5_000;
 const MOST_CONNECTIONS = 64;

@@ -7,7 +7,7 @@ import type { World } from '../../../../messaging/ports.ts';
 import { openStream } from '../../../../messaging/stream/index.ts';
 import { splice, TUNNEL } from '../../../../messaging/stream/tunnel.ts';
 import { contains } from '../../../../schemas/ipv4-range.ts';
-import type { ApiRelay, Target } from '../proxy/port.ts';
+import type { ApiRelay, Target } from '../../ports/proxy.ts';
 import { gatewayAddress } from './gateway.ts';
 
 /** The port that NetworkPolicies usually allow for the API. Any free port is used if it is taken. */

@@ -1,6 +1,6 @@
 // What a node has in the packet filter of its machine for all its pods: what leads packets of Services, and what lets
 // pods out of the cluster. Whoever empties the filter takes away both, so they are looked at, and put back, together.
-import type { PacketRules, PortRoutes } from '../proxy/port.ts';
+import type { PacketRules, PortRoutes } from '../../ports/proxy.ts';
 import type { Masquerade } from './masquerade.ts';
 
 export class NodeRules implements PacketRules {

@@ -1,6 +1,6 @@
 // Which adapter leads the packets of Services on this machine: ip_vs where the kernel has it and the node can have it
 // to itself, else nftables. See docs/decisions/0043-ipvs-where-it-is.md.
-import type { PacketRules } from '../proxy/port.ts';
+import type { PacketRules } from '../../ports/proxy.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { IpvsKernel } from './ipvs/kernel.ts';
 import { ipvsLack, lackError } from './ipvs/lack.ts';

@@ -1,5 +1,5 @@
 // The MachineLevels port in memory: a machine of which others say what is left.
-import type { Levels, MachineLevels } from '../../agent/ports.ts';
+import type { Levels, MachineLevels } from '../../ports/machine.ts';
 
 export class MemoryLevels implements MachineLevels {
   /** What there is; may be changed at any time. */

@@ -1,7 +1,7 @@
 // The MachineLevels port on this machine: asks the kernel how much memory, disk, inodes and process ids are left. Reads
 // only; what cannot be read is left out.
 import { readFile, statfs } from 'node:fs/promises';
-import type { Level, Levels, MachineLevels } from '../../agent/ports.ts';
+import type { Level, Levels, MachineLevels } from '../../ports/machine.ts';
 
 export interface RealLevelsOptions {
   /** On the file system of the node's own files. */

@@ -2,8 +2,8 @@
 // and not with a gRPC client, whose channels stay open to a server that takes the connection and says nothing.
 import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from 'node:http2';
 import type { Clock } from '../../../../messaging/ports.ts';
-import { addressOf, dialFailure, GRPC_FAILURES } from '../../agent/probes/words.ts';
-import type { GrpcAnswer, GrpcQuestion, NoAnswer } from './port.ts';
+import { addressOf, dialFailure, GRPC_FAILURES } from '../../ports/probe-errors.ts';
+import type { GrpcAnswer, GrpcQuestion, NoAnswer } from '../../ports/prober.ts';
 
 const METHOD = '/grpc.health.v1.Health/Check';
 const SERVING = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];

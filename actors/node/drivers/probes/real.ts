@@ -4,7 +4,7 @@ import { type ClientRequest, request as plain } from 'node:http';
 import { request as secure } from 'node:https';
 import { connect } from 'node:net';
 import type { Clock } from '../../../../messaging/ports.ts';
-import { dialFailure, HTTP_TIMEOUT, httpFailure, urlOf } from '../../agent/probes/words.ts';
+import { dialFailure, HTTP_TIMEOUT, httpFailure, urlOf } from '../../ports/probe-errors.ts';
 import {
   type HttpAnswer,
   type HttpQuestion,
@@ -13,7 +13,7 @@ import {
   type NoAnswer,
   type Place,
   type Prober,
-} from './port.ts';
+} from '../../ports/prober.ts';
 import { askHealth } from './real-grpc.ts';
 
 /** Applications know probes by the name of kubelet's. */

@@ -1,7 +1,7 @@
 // The PacketRules port in memory: keeps what it is told, and says what becomes of a packet.
 import type { Clock, Random } from '../../../../messaging/ports.ts';
-import { type Packet, type PacketPlace, type Verdict, verdictOn } from '../../agent/proxy/verdict.ts';
-import type { PacketRules, PortRoute, PortRoutes, Target } from './port.ts';
+import type { PacketRules, PortRoute, PortRoutes, Target } from '../../ports/proxy.ts';
+import { type Packet, type PacketPlace, type Verdict, verdictOn } from './verdict.ts';
 
 export interface MemoryRulesOptions extends PacketPlace {
   readonly clock: Clock;

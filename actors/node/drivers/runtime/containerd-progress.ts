@@ -3,9 +3,9 @@
 // of the repository by then. A runtime without this service, or any other trouble, ends the looking and nothing else.
 import { type ClientReadableStream, Metadata } from '@grpc/grpc-js';
 import type { Clock } from '../../../../messaging/ports.ts';
+import type { PullProgress } from '../../ports/runtime.ts';
 import { CONTAINERD_NAMESPACE } from './cri-events.ts';
 import type { Wire } from './cri-shapes.ts';
-import type { PullProgress } from './port.ts';
 
 /** The calls of the content service, as grpc-js makes them from the loaded definitions. */
 export interface ContentCalls {

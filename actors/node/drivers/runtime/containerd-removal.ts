@@ -3,12 +3,12 @@
 import { readdir, readFile, rm, rmdir, stat } from 'node:fs/promises';
 import path from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
+import type { Runtime } from '../../ports/runtime.ts';
 import { cgroupFolders, removeCgroup } from './cgroups.ts';
 import { endProcess, launchContainerd, runningContainerd } from './containerd.ts';
 import { type ContainerdPaths, containerdPaths } from './containerd-config.ts';
 import { connectCri } from './cri.ts';
 import { unmountAll } from './mounts.ts';
-import type { Runtime } from './port.ts';
 import { holdsWithin, killAndWait, shimsOf, withDescendants } from './processes.ts';
 
 /** How many pods are removed at the same time; more only wait for each other. */

@@ -1,6 +1,7 @@
 // What the calls of CRI have in common: how one is made, how long it may take, and what is no error.
+
+import { runtimeErrorKind } from '../../ports/runtime.ts';
 import type { Wire } from './cri-shapes.ts';
-import { runtimeErrorKind } from './port.ts';
 
 /** Bounds on the calls. A stop's grace and an exec's time come on top. */
 export const DEADLINE_MS = {

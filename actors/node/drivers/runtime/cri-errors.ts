@@ -1,7 +1,7 @@
 // Turns gRPC failures of a CRI runtime into TroupeErrors of code `RUNTIME`. Runtimes give most causes as text only, so
 // the texts are read here and nowhere else. No credential may leave through an error: what looks like one is cut out.
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { RuntimeErrorDetails, RuntimeErrorKind } from './port.ts';
+import type { RuntimeErrorDetails, RuntimeErrorKind } from '../../ports/runtime.ts';
 
 /** What grpc-js rejects with. */
 export interface GrpcFailure {

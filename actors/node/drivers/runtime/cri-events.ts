@@ -4,9 +4,9 @@
 // CRI's GetContainerEvents. When neither is served, `resync` comes every few seconds, so that the agent still learns.
 import { type ClientReadableStream, Metadata } from '@grpc/grpc-js';
 import type { Clock } from '../../../../messaging/ports.ts';
+import type { RuntimeEvent } from '../../ports/runtime.ts';
 import { GRPC, type GrpcFailure } from './cri-errors.ts';
 import { msOfNanos, type Wire } from './cri-shapes.ts';
-import type { RuntimeEvent } from './port.ts';
 
 /** First and longest wait before connecting anew. */
 const RECONNECT_MS = { first: 100, longest: 5_000 } as const;

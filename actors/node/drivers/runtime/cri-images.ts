@@ -1,10 +1,10 @@
 // The calls of the runtime port that are about images.
 import type { Clock } from '../../../../messaging/ports.ts';
-import { parseImageName } from '../../agent/images/name.ts';
+import { parseImageName } from '../../ports/image-name.ts';
+import type { RegistryAuth, Runtime } from '../../ports/runtime.ts';
 import { type ContentCalls, watchPull } from './containerd-progress.ts';
 import { type Call, DEADLINE_MS, ifThere } from './cri-call.ts';
 import * as shapes from './cri-shapes.ts';
-import type { RegistryAuth, Runtime } from './port.ts';
 
 type ImageCalls = 'imageStatus' | 'listImages' | 'pullImage' | 'removeImage' | 'imageFsInfo';
 

@@ -19,7 +19,7 @@ import type {
   SandboxFilter,
   SandboxStatus,
   SeccompProfile,
-} from './port.ts';
+} from '../../ports/runtime.ts';
 
 /** A decoded message. The loader fills in defaults, so fields are there unless they are messages. */
 export type Wire = Record<string, any>;

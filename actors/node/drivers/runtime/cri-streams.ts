@@ -4,8 +4,14 @@
 import type { SpdyConnection } from '../../../../messaging/spdy/connection.ts';
 import type { SpdyStream } from '../../../../messaging/spdy/stream.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
+import type {
+  Connection,
+  ExecRequest,
+  Process,
+  RuntimeErrorDetails,
+  TerminalSize,
+} from '../../ports/runtime.ts';
 import { cleaned } from './cri-errors.ts';
-import type { Connection, ExecRequest, Process, RuntimeErrorDetails, TerminalSize } from './port.ts';
 import { upgrade } from './spdy-upgrade.ts';
 
 const LONGEST_STATUS = 64 * 1024;

@@ -15,6 +15,7 @@ import { sharedEnding } from '../../../../messaging/ending.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { ownFile } from '../../../../messaging/system/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
+import type { Runtime } from '../../ports/runtime.ts';
 import type { ContentCalls } from './containerd-progress.ts';
 import { type Call, DEADLINE_MS, ifThere } from './cri-call.ts';
 import { type GrpcFailure, runtimeError } from './cri-errors.ts';
@@ -23,7 +24,6 @@ import { imageCalls } from './cri-images.ts';
 import * as shapes from './cri-shapes.ts';
 import { openConnection, openProcess } from './cri-streams.ts';
 import { ExecProcesses } from './exec-processes.ts';
-import type { Runtime } from './port.ts';
 
 const LARGEST_MESSAGE_BYTES = 16 * 1024 * 1024;
 

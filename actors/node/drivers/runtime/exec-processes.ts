@@ -8,8 +8,8 @@ import path from 'node:path';
 import { sharedEnding } from '../../../../messaging/ending.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { statOf } from '../../../../messaging/system/process-state.ts';
+import type { Process } from '../../ports/runtime.ts';
 import { CGROUP_ROOT } from './cgroups.ts';
-import type { Process } from './port.ts';
 import { commandLine, holdsWithin, signalProcess, withDescendants } from './processes.ts';
 
 /** A command appears in less than 0.1 s, on a loaded machine in a few seconds. */

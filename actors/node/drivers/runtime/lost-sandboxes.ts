@@ -2,7 +2,7 @@
 // than containerd waits, the OCI runtime forgets the task while containerd goes on believing in it: from then on each
 // attempt to stop the sandbox fails, for ever. With the end of the sandbox's shim containerd looks anew, and the
 // next attempt succeeds. Only what is being stopped anyway is ended here, and only below our own containerd.
-import type { Runtime } from './port.ts';
+import type { Runtime } from '../../ports/runtime.ts';
 import { shimsOf, shimTask, signalProcess, withDescendants } from './processes.ts';
 
 /** As crun and runc say that they know no such task. */

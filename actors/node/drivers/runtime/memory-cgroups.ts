@@ -1,5 +1,5 @@
 // The Cgroups port's twin: remembers bounds, holds nobody to them; others say how many processes there are.
-import type { CgroupBounds, Cgroups } from '../../agent/ports.ts';
+import type { CgroupBounds, Cgroups } from '../../ports/machine.ts';
 import { groupPath } from './cgroup-path.ts';
 
 export class MemoryCgroups implements Cgroups {

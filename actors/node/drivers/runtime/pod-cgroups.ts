@@ -3,7 +3,7 @@
 import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { CgroupBounds, Cgroups } from '../../agent/ports.ts';
+import type { CgroupBounds, Cgroups } from '../../ports/machine.ts';
 import { groupPath } from './cgroup-path.ts';
 import { CGROUP_ROOT, removeCgroup } from './cgroups.ts';
 

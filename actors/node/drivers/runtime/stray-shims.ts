@@ -2,7 +2,7 @@
 // lives on for ever. A shim of our own containerd is ended when no sandbox bears its name at two looks that
 // lie apart: while a sandbox is being made its shim is there before it is listed.
 import type { Clock } from '../../../../messaging/ports.ts';
-import type { Runtime } from './port.ts';
+import type { Runtime } from '../../ports/runtime.ts';
 import { shimsOf, shimTask, signalProcess, withDescendants } from './processes.ts';
 
 export const STRAY_LOOK_MS = 300_000;

@@ -2,13 +2,13 @@
 // Limits are set as unit properties: systemd overwrites the files of its cgroups whenever it reloads.
 import path from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { CgroupBounds, Cgroups } from '../../agent/ports.ts';
+import type { CgroupBounds, Cgroups } from '../../ports/machine.ts';
+import type { Runtime } from '../../ports/runtime.ts';
+import type { SandboxConfig } from '../../ports/runtime-types.ts';
 import { groupPath } from './cgroup-path.ts';
 import { cgroupFolders } from './cgroups.ts';
 import { PERIOD_MICROS, podCgroups, weightOf } from './pod-cgroups.ts';
-import type { Runtime } from './port.ts';
 import { type ProgramResult, runProgram } from './programs.ts';
-import type { SandboxConfig } from './shapes.ts';
 
 const MANAGER = ['org.freedesktop.systemd1', '/org/freedesktop/systemd1', 'org.freedesktop.systemd1.Manager'];
 /** systemd's "infinity". */

@@ -2,7 +2,7 @@
 // image's script; one that says nothing answers well. The same conformance spec holds for it and for the real one.
 
 import type { Clock } from '../../../../messaging/ports.ts';
-import { dialFailure, GRPC_FAILURES, HTTP_TIMEOUT, httpFailure } from '../../agent/probes/words.ts';
+import { dialFailure, GRPC_FAILURES, HTTP_TIMEOUT, httpFailure } from '../../ports/probe-errors.ts';
 import {
   type GrpcQuestion,
   type HttpQuestion,
@@ -10,7 +10,7 @@ import {
   MOST_REDIRECTIONS,
   type Place,
   type Prober,
-} from '../probes/port.ts';
+} from '../../ports/prober.ts';
 import type { SimulatedContainer } from './runtime-container.ts';
 import type { SimulatedAnswer, SimulatedQuestion } from './runtime-images.ts';
 

@@ -7,7 +7,7 @@ import type {
   ContainerResources,
   ContainerState,
   ContainerStatus,
-} from '../runtime/port.ts';
+} from '../../ports/runtime.ts';
 import type { SimulatedRun } from './runtime-images.ts';
 
 export const SIGKILL_EXIT_CODE = 137;

@@ -1,7 +1,7 @@
 // The simulated runtime's failures, of the same shape as a real one's.
 
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { RuntimeErrorDetails, RuntimeErrorKind } from '../runtime/port.ts';
+import type { RuntimeErrorDetails, RuntimeErrorKind } from '../../ports/runtime.ts';
 
 const GRPC_CODE: Record<RuntimeErrorKind, number> = {
   notFound: 5,

@@ -1,6 +1,6 @@
 // Carries the simulated runtime's events to those who listen. As with a real one, what happens while the runtime is
 // away is lost to them, and `resync` tells them so when it is back.
-import type { RuntimeEvent } from '../runtime/port.ts';
+import type { RuntimeEvent } from '../../ports/runtime.ts';
 
 /** A listener that is slower than this loses events and is told by a `resync`. */
 const MOST_WAITING = 10_000;

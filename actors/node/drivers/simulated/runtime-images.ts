@@ -1,6 +1,6 @@
 // The images of the simulated world: which names exist, how long pulling takes and what a container made from one does.
 // Names are read as a real runtime reads them. An unknown name exists and runs for ever, unless it holds `nosuch`.
-import type { ContainerConfig, Image, RuntimeErrorKind } from '../runtime/port.ts';
+import type { ContainerConfig, Image, RuntimeErrorKind } from '../../ports/runtime.ts';
 import type { SimulatedProgram } from './runtime-streams.ts';
 
 /** What a container does once started. Default: runs for ever and ends with 143 when asked to. */

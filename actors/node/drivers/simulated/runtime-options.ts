@@ -1,7 +1,7 @@
 // The options of the simulated runtime: its images, latencies, faults and observers.
 import type { Clock, Random } from '../../../../messaging/ports.ts';
 import type { TroupeError } from '../../../../schemas/errors.ts';
-import type { Mount, Runtime, RuntimeEvent } from '../runtime/port.ts';
+import type { Mount, Runtime, RuntimeEvent } from '../../ports/runtime.ts';
 import type { SimulatedImage } from './runtime-images.ts';
 
 /** A fault that a hook can inject. `lostAnswer`: the call takes effect, but the caller gets `unavailable`. */

@@ -2,7 +2,7 @@
 // and disks refuse.
 
 import type { Clock } from '../../../../messaging/ports.ts';
-import type { Runtime } from '../runtime/port.ts';
+import type { Runtime } from '../../ports/runtime.ts';
 import { simulatedError } from './runtime-errors.ts';
 import { DEFAULT_SIZE_BYTES, type SimulatedImage } from './runtime-images.ts';
 

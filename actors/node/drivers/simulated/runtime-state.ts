@@ -11,7 +11,7 @@ import type {
   SandboxConfig,
   SandboxFilter,
   SandboxStatus,
-} from '../runtime/port.ts';
+} from '../../ports/runtime.ts';
 import { PodAddresses } from './runtime-addresses.ts';
 import { SIGKILL_EXIT_CODE, SimulatedContainer } from './runtime-container.ts';
 import { simulatedError } from './runtime-errors.ts';

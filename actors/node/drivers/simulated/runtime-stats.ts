@@ -1,5 +1,5 @@
 // What a simulated container uses: little, and a bit more with time, so that figures move.
-import type { ContainerStats } from '../runtime/port.ts';
+import type { ContainerStats } from '../../ports/runtime.ts';
 import type { SimulatedContainer } from './runtime-container.ts';
 
 const MEBIBYTE = 1024 * 1024;

@@ -2,7 +2,7 @@
 // pipes as full as real ones get, and ends with an exit code or with its container.
 
 import type { Clock } from '../../../../messaging/ports.ts';
-import type { Connection, ExecRequest, Process, TerminalSize } from '../runtime/port.ts';
+import type { Connection, ExecRequest, Process, TerminalSize } from '../../ports/runtime.ts';
 import { SIGKILL_EXIT_CODE, type SimulatedContainer } from './runtime-container.ts';
 import { simulatedError } from './runtime-errors.ts';
 import type { SimulatedExec } from './runtime-images.ts';

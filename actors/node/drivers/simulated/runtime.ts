@@ -5,7 +5,7 @@
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { TroupeError } from '../../../../schemas/errors.ts';
 import { preciseTimestamp } from '../../../../schemas/time.ts';
-import type { Prober } from '../probes/port.ts';
+import type { Prober } from '../../ports/prober.ts';
 import type {
   AttachRequest,
   Connection,
@@ -21,7 +21,7 @@ import type {
   SandboxConfig,
   SandboxFilter,
   SandboxStatus,
-} from '../runtime/port.ts';
+} from '../../ports/runtime.ts';
 import { simulatedProber } from './prober.ts';
 import type { SimulatedContainer } from './runtime-container.ts';
 import { simulatedError } from './runtime-errors.ts';

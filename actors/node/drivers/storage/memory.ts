@@ -2,13 +2,13 @@
 // and outlives an agent and its pods as a disk does. It takes the steps in the order of the real one, and refuses
 // others.
 
-import { checkOrder, missingPath, unknownDriver, unknownProvisioner } from '../../agent/storage/rules.ts';
-import { directoryMode } from '../../agent/volumes/ownership.ts';
+import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
+import { LOCAL_PATH, LOOP, ON_THIS_NODE } from '../../ports/storage.ts';
+import { checkOrder, missingPath, unknownDriver, unknownProvisioner } from '../../ports/storage-rules.ts';
+import { directoryMode } from '../../ports/volume-ownership.ts';
+import { type HostPathType, VolumeProblem } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
 import type { MemoryVolumes } from '../volumes/memory.ts';
-import { type HostPathType, VolumeProblem } from '../volumes/port.ts';
-import type { MachineVolume, Storage, VolumeUse } from './port.ts';
-import { LOCAL_PATH, LOOP, ON_THIS_NODE } from './port.ts';
 
 const ROOT = '/memory/persistent';
 

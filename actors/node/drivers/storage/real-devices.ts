@@ -1,8 +1,8 @@
 // Devices of the machine that volumes lie on as they are, such as a disk of its own. A new one gets its file system
 // when it is first used, as in Kubernetes; one that holds anything, or that cannot be read, never does.
 import { constants, type FileHandle, open } from 'node:fs/promises';
+import { VolumeProblem } from '../../ports/volumes.ts';
 import { runProgram } from '../runtime/programs.ts';
-import { VolumeProblem } from '../volumes/port.ts';
 import { checkFiles, format, succeed } from './real-file-systems.ts';
 
 /** Blkid's exit code, also for what it cannot open or read. */

@@ -1,8 +1,8 @@
 // The file systems that images hold: made, brought in order before they are mounted, and grown to the size of what they
 // lie on. ext4 grows at any time, in use only where the kernel lets it; XFS only in use.
 import { open, stat } from 'node:fs/promises';
+import { VolumeProblem } from '../../ports/volumes.ts';
 import { runProgram } from '../runtime/programs.ts';
-import { VolumeProblem } from '../volumes/port.ts';
 
 /** Making and checking file systems takes its time on a large or slow disk. */
 const FORMAT_WITHIN_MS = 600_000;

@@ -2,11 +2,11 @@
 // as CSI does it: what has to be mounted is mounted once, and each pod gets a mount of that.
 import { lstat, mkdir, open, rmdir, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { missingPath, noOptions } from '../../agent/storage/rules.ts';
+import type { MachineVolume, VolumeUse } from '../../ports/storage.ts';
+import { missingPath, noOptions } from '../../ports/storage-rules.ts';
+import { type HostPathType, VolumeProblem } from '../../ports/volumes.ts';
 import { isMounted, mount, unmount } from '../runtime/mounts.ts';
-import { type HostPathType, VolumeProblem } from '../volumes/port.ts';
 import { checkMachinePath } from '../volumes/real-host-path.ts';
-import type { MachineVolume, VolumeUse } from './port.ts';
 import { prepareDevice } from './real-devices.ts';
 import { attachImage, checkImage, detachImage, growImage } from './real-images.ts';
 

@@ -4,8 +4,8 @@
 import { readdirSync, statfsSync, statSync, truncateSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { VolumeProblem } from '../../ports/volumes.ts';
 import { runProgram } from '../runtime/programs.ts';
-import { VolumeProblem } from '../volumes/port.ts';
 
 /** As `stat` counts them. */
 const BLOCK_BYTES = 512;

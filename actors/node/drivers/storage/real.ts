@@ -12,17 +12,17 @@ import type {
   Unprovision,
 } from '../../../volume/protocol.ts';
 import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../../volume/snapshot/protocol.ts';
-import type { References } from '../../agent/references/port.ts';
-import { checkOrder, fileSystemOf, unknownProvisioner } from '../../agent/storage/rules.ts';
+import type { References } from '../../ports/references.ts';
+import { LOOP, type MachineVolume, ON_THIS_NODE, type Storage, type VolumeUse } from '../../ports/storage.ts';
+import { checkOrder, fileSystemOf, unknownProvisioner } from '../../ports/storage-rules.ts';
+import { VolumeProblem, type Volumes } from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
 import { checkUnmounted, isMounted, removeUnmounted } from '../runtime/mounts.ts';
 import { runProgram } from '../runtime/programs.ts';
-import { VolumeProblem, type Volumes } from '../volumes/port.ts';
 import { CsiDrivers } from './csi/drivers.ts';
 import { DriverSecrets } from './csi/secrets.ts';
 import { removeSnapshot, takeSnapshot } from './csi/snapshots.ts';
 import { CsiVolumes } from './csi/volumes.ts';
-import { LOOP, type MachineVolume, ON_THIS_NODE, type Storage, type VolumeUse } from './port.ts';
 import { shareWith } from './real-group.ts';
 import { forgetImage, growImage, makeImage } from './real-images.ts';
 import { nfsKind, pathKind, type VolumeKind } from './real-kinds.ts';

@@ -1,6 +1,6 @@
 // A file system in memory, as much of one as volumes need: directories, files, links, and mounts of one place over
 // another. Paths are absolute. For the twin of the Volumes port and for what simulated containers see.
-import type { VolumeProblem } from './port.ts';
+import type { VolumeProblem } from '../../ports/volumes.ts';
 
 export type TreeNode =
   | { readonly kind: 'directory'; mode: number; group: number; limitBytes?: number }

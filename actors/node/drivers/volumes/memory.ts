@@ -1,12 +1,18 @@
 // The Volumes port in memory: for simulation and embedded clusters. It outlives an agent as a machine's disk does, is
 // as strict as the real one, and lets simulated containers read and write what they have mounted.
 
-import { directoryMode, fileMode } from '../../agent/volumes/ownership.ts';
-import { checkPayloadPath, partsOf, topNames } from '../../agent/volumes/paths.ts';
+import type { Mount } from '../../ports/runtime.ts';
+import { directoryMode, fileMode } from '../../ports/volume-ownership.ts';
+import { checkPayloadPath, partsOf, topNames } from '../../ports/volume-paths.ts';
+import {
+  type HostPathType,
+  type Owner,
+  type Payload,
+  VolumeProblem,
+  type Volumes,
+} from '../../ports/volumes.ts';
 import { checkPath } from '../files/paths.ts';
-import type { Mount } from '../runtime/port.ts';
 import { MemoryTree, type TreeNode } from './memory-tree.ts';
-import { type HostPathType, type Owner, type Payload, VolumeProblem, type Volumes } from './port.ts';
 
 const ROOT = '/memory/volumes';
 const DATA = '..data';

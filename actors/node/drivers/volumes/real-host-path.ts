@@ -2,7 +2,7 @@
 // since the machine's administrator made them.
 import type { Stats } from 'node:fs';
 import { chmod, mkdir, open, stat } from 'node:fs/promises';
-import { type HostPathType, VolumeProblem } from './port.ts';
+import { type HostPathType, VolumeProblem } from '../../ports/volumes.ts';
 
 const DIRECTORY_MODE = 0o755;
 const FILE_MODE = 0o644;

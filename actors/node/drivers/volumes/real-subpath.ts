@@ -5,8 +5,8 @@
 import { constants } from 'node:fs';
 import { type FileHandle, mkdir, open, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { partsOf } from '../../agent/volumes/paths.ts';
-import { VolumeProblem } from './port.ts';
+import { partsOf } from '../../ports/volume-paths.ts';
+import { VolumeProblem } from '../../ports/volumes.ts';
 
 /** Only the place of a file, without the right to read it. Node has no name for it; the number is Linux's. */
 const O_PATH = 0o10000000;

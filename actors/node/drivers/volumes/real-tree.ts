@@ -16,9 +16,9 @@ import {
   writeFile,
 } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
-import { directoryMode, fileMode } from '../../agent/volumes/ownership.ts';
-import { checkPayloadPath, topNames } from '../../agent/volumes/paths.ts';
-import type { Payload } from './port.ts';
+import { directoryMode, fileMode } from '../../ports/volume-ownership.ts';
+import { checkPayloadPath, topNames } from '../../ports/volume-paths.ts';
+import type { Payload } from '../../ports/volumes.ts';
 
 const DATA = '..data';
 const NEXT_DATA = '..data_tmp';

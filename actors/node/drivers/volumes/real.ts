@@ -17,11 +17,7 @@ import {
   writeFile,
 } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { directoryMode } from '../../agent/volumes/ownership.ts';
-import { checkPath } from '../files/paths.ts';
-import { isMounted, mount, mountsBelow, unmountAll } from '../runtime/mounts.ts';
-import { listenerOf } from '../runtime/processes.ts';
-import { runProgram } from '../runtime/programs.ts';
+import { directoryMode } from '../../ports/volume-ownership.ts';
 import {
   type HostPathType,
   IN_MEMORY,
@@ -29,7 +25,11 @@ import {
   type Payload,
   VolumeProblem,
   type Volumes,
-} from './port.ts';
+} from '../../ports/volumes.ts';
+import { checkPath } from '../files/paths.ts';
+import { isMounted, mount, mountsBelow, unmountAll } from '../runtime/mounts.ts';
+import { listenerOf } from '../runtime/processes.ts';
+import { runProgram } from '../runtime/programs.ts';
 import { checkMachinePath } from './real-host-path.ts';
 import { heldPath, holdSubPath } from './real-subpath.ts';
 import { publishTree } from './real-tree.ts';

@@ -1,7 +1,7 @@
 // Persistent volumes of pods on a node, on the manual clock: from a claim that is bound to files that the next pod
 // reads, whatever dies in between.
 import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts';
-import type { MachineVolume, Storage } from '../../../../actors/node/drivers/storage/port.ts';
+import type { MachineVolume, Storage } from '../../../../actors/node/ports/storage.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { aPod } from '../../../support/fake-host.ts';
 import { mounted, scene } from '../../../support/volume-scene.ts';

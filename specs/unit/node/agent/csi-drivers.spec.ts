@@ -7,7 +7,7 @@ import { csiServices } from '../../../../actors/node/drivers/storage/csi/driver.
 import { CsiDrivers } from '../../../../actors/node/drivers/storage/csi/drivers.ts';
 import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secrets.ts';
 import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
-import { VolumeProblem } from '../../../../actors/node/drivers/volumes/port.ts';
+import { VolumeProblem } from '../../../../actors/node/ports/volumes.ts';
 import { type Calls, type Message, serve } from '../../../../examples/csi-loop/server.ts';
 import { silentTrace, systemClock } from '../../../../messaging/system/index.ts';
 

@@ -12,8 +12,8 @@ import {
 } from '../../../../actors/node/drivers/storage/csi/driver.ts';
 import { DriverSecrets } from '../../../../actors/node/drivers/storage/csi/secrets.ts';
 import { CsiVolumes } from '../../../../actors/node/drivers/storage/csi/volumes.ts';
-import type { MachineVolume } from '../../../../actors/node/drivers/storage/port.ts';
-import { VolumeProblem } from '../../../../actors/node/drivers/volumes/port.ts';
+import type { MachineVolume } from '../../../../actors/node/ports/storage.ts';
+import { VolumeProblem } from '../../../../actors/node/ports/volumes.ts';
 import { type Calls, type Message, serve } from '../../../../examples/csi-loop/server.ts';
 import { systemClock } from '../../../../messaging/system/index.ts';
 import { aPod } from '../../../support/fake-host.ts';

@@ -1,5 +1,5 @@
 // Reclaiming disk space, on the manual clock: free space follows the writable layers that the runtime holds.
-import type { Levels } from '../../../../actors/node/agent/ports.ts';
+import type { Levels } from '../../../../actors/node/ports/machine.ts';
 import { aPod, stage } from '../../../support/fake-host.ts';
 
 const MIB = 2 ** 20;

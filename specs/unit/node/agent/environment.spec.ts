@@ -1,5 +1,5 @@
 // What a container is told by its environment, on a cluster in memory whose clock moves only when told.
-import type { ContainerConfig } from '../../../../actors/node/drivers/runtime/port.ts';
+import type { ContainerConfig } from '../../../../actors/node/ports/runtime.ts';
 import { type Cluster, startCluster } from '../../../../library/cluster.ts';
 import { ManualClock, seededRandom } from '../../../../messaging/memory/index.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';

@@ -1,7 +1,7 @@
 // Which images a node says it has: the largest, by every name that leads to them, told when that changes and not else.
 import { imagesReported } from '../../../../actors/node/agent/images/report.ts';
-import type { Image } from '../../../../actors/node/drivers/runtime/port.ts';
-import { wantedOf } from '../../../../actors/pod/placement/wanted.ts';
+import type { Image } from '../../../../actors/node/ports/runtime.ts';
+import { wantedOf } from '../../../../actors/pod/scheduling/wanted.ts';
 import { aPod, stage } from '../../../support/fake-host.ts';
 import { nodeObject, podObject, SpecScene } from '../../../support/scene.ts';
 

@@ -1,6 +1,6 @@
 // How a node begins with and without its cluster.
 
-import { type JoinedWorld, joinedWorld } from '../../../../actors/node/agent/joined-world.ts';
+import { type JoinedWorld, joinedWorld } from '../../../../actors/node/agent/registration/joined-world.ts';
 import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { encode } from '../../../../messaging/envelope.ts';
 import {

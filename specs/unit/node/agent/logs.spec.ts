@@ -1,4 +1,4 @@
-import { LogLines, LogView, tailStart } from '../../../../actors/node/agent/log-lines.ts';
+import { LogLines, LogView, tailStart } from '../../../../actors/node/agent/logs/log-lines.ts';
 import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
 
 const bytes = (text: string) => new TextEncoder().encode(text);

@@ -1,8 +1,9 @@
 // The routes of one node follow the nodes of its cluster, over the memory network and on the manual clock.
+
+import { Wire } from '../../../../actors/node/agent/api/wire.ts';
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { Wire } from '../../../../actors/node/agent/wire.ts';
+import { Peers } from '../../../../actors/node/agent/network/peers.ts';
 import { MemoryPodRoutes } from '../../../../actors/node/drivers/network/memory-routes.ts';
-import { Peers } from '../../../../actors/node/drivers/network/peers.ts';
 import type { PodRoutes } from '../../../../actors/node/drivers/network/routes.ts';
 import { encode, respondError } from '../../../../messaging/envelope.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';

@@ -1,6 +1,6 @@
 // A machine that is short of something, on the manual clock: what its node says, and who has to leave.
 
-import { thresholdsOf } from '../../../../actors/node/agent/pressure/thresholds.ts';
+import { thresholdsOf } from '../../../../actors/node/agent/eviction/thresholds.ts';
 import { MemoryLevels } from '../../../../actors/node/drivers/pressure/memory.ts';
 import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/memory-cgroups.ts';
 import { aPod, stage } from '../../../support/fake-host.ts';

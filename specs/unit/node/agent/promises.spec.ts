@@ -1,4 +1,4 @@
-import { Promises } from '../../../../actors/node/agent/promises.ts';
+import { Promises } from '../../../../actors/node/agent/resources/promises.ts';
 import { type PodRequests, PROMISE_MS } from '../../../../actors/node/protocol.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';

@@ -1,5 +1,5 @@
 import type { KeptPod } from '../../../../actors/node/agent/pod/kept.ts';
-import { gracesIn } from '../../../../actors/node/agent/real-removal.ts';
+import { gracesIn } from '../../../../actors/node/agent/real/real-removal.ts';
 
 test('who is taken away with its node gets what it asks for, and no more than five seconds', () => {
   const kept = [1, 60, undefined].map((terminationGracePeriodSeconds, number) => {

@@ -1,6 +1,6 @@
 // Pure parts of a real node: which ranges are taken, the bridge's address, the table that masquerades.
 
-import { routedCidrs } from '../../../../actors/node/agent/real-machine.ts';
+import { routedCidrs } from '../../../../actors/node/agent/real/real-machine.ts';
 import { gatewayOf } from '../../../../actors/node/drivers/network/gateway.ts';
 import { masqueradeTable } from '../../../../actors/node/drivers/network/masquerade.ts';
 

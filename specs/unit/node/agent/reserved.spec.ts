@@ -1,12 +1,13 @@
 // What of a machine is kept from pods: kubelet's flags, its complaints, and the bound on all pods together.
-import { allocatableOf } from '../../../../actors/node/agent/allocatable.ts';
-import { thresholdsOf } from '../../../../actors/node/agent/pressure/thresholds.ts';
+
+import { thresholdsOf } from '../../../../actors/node/agent/eviction/thresholds.ts';
+import { allocatableOf } from '../../../../actors/node/agent/resources/allocatable.ts';
 import {
   bothReserved,
   boundPods,
   reservedOf,
   reservedProblem,
-} from '../../../../actors/node/agent/reserved.ts';
+} from '../../../../actors/node/agent/resources/reserved.ts';
 import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/memory-cgroups.ts';
 import { reservedFrom } from '../../../../cli/up/node-flags.ts';
 

@@ -1,5 +1,5 @@
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { listen } from '../../../../actors/node/agent/runtime-events.ts';
+import { listen } from '../../../../actors/node/agent/runtime/runtime-events.ts';
 import { LABEL } from '../../../../actors/node/agent/scope.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 

@@ -2,7 +2,7 @@ import { securityOf } from '../../../../actors/node/agent/container/security.ts'
 import type { NodeScope } from '../../../../actors/node/agent/scope.ts';
 import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { MemoryCgroups } from '../../../../actors/node/drivers/runtime/memory-cgroups.ts';
-import type { ContainerConfig, SandboxConfig } from '../../../../actors/node/drivers/runtime/port.ts';
+import type { ContainerConfig, SandboxConfig } from '../../../../actors/node/ports/runtime.ts';
 import { aPod, type Stage, stage } from '../../../support/fake-host.ts';
 
 const scope = { files: new MemoryFiles() } as unknown as NodeScope;

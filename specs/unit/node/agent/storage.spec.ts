@@ -1,5 +1,5 @@
 // Limits on local storage, on the manual clock: what counts, and how a pod that takes more ends.
-import { problemOf } from '../../../../actors/node/agent/storage.ts';
+import { problemOf } from '../../../../actors/node/agent/resources/storage.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import { aPod, stage } from '../../../support/fake-host.ts';
 

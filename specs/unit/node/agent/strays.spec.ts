@@ -1,4 +1,4 @@
-import type { Runtime, RuntimeEvent } from '../../../../actors/node/drivers/runtime/port.ts';
+import type { Runtime, RuntimeEvent } from '../../../../actors/node/ports/runtime.ts';
 import { aPod, stage } from '../../../support/fake-host.ts';
 
 async function running() {

@@ -1,7 +1,8 @@
 // When there is too little left, whom that costs his place, and what he is told: kubelet's rules and words.
-import { allocatableOf } from '../../../../actors/node/agent/allocatable.ts';
-import { messageTo, ranked, type Share } from '../../../../actors/node/agent/pressure/ranking.ts';
-import { shortagesOf, THRESHOLDS, thresholdsOf } from '../../../../actors/node/agent/pressure/thresholds.ts';
+
+import { messageTo, ranked, type Share } from '../../../../actors/node/agent/eviction/ranking.ts';
+import { shortagesOf, THRESHOLDS, thresholdsOf } from '../../../../actors/node/agent/eviction/thresholds.ts';
+import { allocatableOf } from '../../../../actors/node/agent/resources/allocatable.ts';
 import { memoryLevel } from '../../../../actors/node/drivers/pressure/real.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 

@@ -1,5 +1,5 @@
 // What an agent tells of use: measured when asked, shared among those who ask together, and not measured otherwise.
-import { machineUseOf } from '../../../../actors/node/agent/real-machine.ts';
+import { machineUseOf } from '../../../../actors/node/agent/real/real-machine.ts';
 import { aPod, stage } from '../../../support/fake-host.ts';
 
 async function running(more: object = {}) {

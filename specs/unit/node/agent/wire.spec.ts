@@ -1,7 +1,8 @@
 // A host that stands still is given questions all the same, for as long as its connection seems open.
-import { clusterShape } from '../../../../actors/node/agent/cluster-shape.ts';
+
+import { Wire } from '../../../../actors/node/agent/api/wire.ts';
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { Wire } from '../../../../actors/node/agent/wire.ts';
+import { clusterShape } from '../../../../actors/node/agent/registration/cluster-shape.ts';
 import { encode, HEADER } from '../../../../messaging/envelope.ts';
 import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/memory/index.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';

@@ -1,12 +1,12 @@
 // Questions as bytes: sizes, bits and rubbish; other servers' answers passed on, remembered and never mixed up.
 import { type DecodedPacket, decode, encode, type Packet } from 'dns-packet';
 import fc from 'fast-check';
-import { NameDesk } from '../../../../actors/node/drivers/dns/desk.ts';
-import { Forwarder } from '../../../../actors/node/drivers/dns/forward.ts';
+import { NameDesk } from '../../../../actors/node/agent/network/dns/desk.ts';
+import { Forwarder } from '../../../../actors/node/agent/network/dns/forward.ts';
+import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
 import { DNS_LIMITS } from '../../../../actors/node/drivers/dns/limits.ts';
 import { MemoryNameSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
 import type { Way } from '../../../../actors/node/drivers/dns/message.ts';
-import { Zone } from '../../../../actors/node/drivers/dns/zone.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';

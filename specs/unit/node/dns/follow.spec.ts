@@ -2,10 +2,10 @@
 // the clock is the spec's, so that any timer, batch or queue on the way between them shows.
 
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
+import { NameServer } from '../../../../actors/node/agent/network/dns/name-server.ts';
+import { FollowedServices } from '../../../../actors/node/agent/network/services/follow.ts';
 import { NO_RESOLVER } from '../../../../actors/node/agent/pod/dns.ts';
-import { FollowedServices } from '../../../../actors/node/agent/services/follow.ts';
 import { MemoryNameSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
-import { NameServer } from '../../../../actors/node/drivers/dns/name-server.ts';
 import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { sharedEnding } from '../../../../messaging/ending.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';

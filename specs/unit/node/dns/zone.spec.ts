@@ -1,7 +1,8 @@
 // The cluster's names by the Kubernetes DNS specification 1.1.0: every kind of record, what there is none of, and what
 // becomes of an answer when a Service changes.
+
+import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
 import type { Record } from '../../../../actors/node/drivers/dns/records.ts';
-import { Zone } from '../../../../actors/node/drivers/dns/zone.ts';
 import { ServiceScene, sliceOf } from '../../../support/service-scene.ts';
 
 const http = { name: 'http', port: 80, protocol: 'TCP' };

@@ -1,6 +1,7 @@
 // What a node answers at the healthCheckNodePort of a Service.
-import { HealthChecks } from '../../../../actors/node/agent/health/checks.ts';
+
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
+import { HealthChecks } from '../../../../actors/node/agent/network/health/checks.ts';
 import { MemoryHealthDoors } from '../../../../actors/node/drivers/health/memory.ts';
 import { ManualClock } from '../../../../messaging/memory/index.ts';
 import { silentTrace } from '../../../../messaging/system/index.ts';

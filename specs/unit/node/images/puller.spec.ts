@@ -1,6 +1,6 @@
 import { ImagePuller } from '../../../../actors/node/agent/images/puller.ts';
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { RuntimeLink } from '../../../../actors/node/agent/runtime-link.ts';
+import { RuntimeLink } from '../../../../actors/node/agent/runtime/runtime-link.ts';
 import {
   SimulatedRuntime,
   type SimulatedRuntimeOptions,

@@ -9,7 +9,7 @@ import {
   type Scheduler,
   virtualsOf,
 } from '../../../../actors/node/drivers/network/ipvs/virtual.ts';
-import type { PortRoute } from '../../../../actors/node/drivers/proxy/port.ts';
+import type { PortRoute } from '../../../../actors/node/ports/proxy.ts';
 import { portRoute, routesById } from '../../../support/port-routes.ts';
 
 const near = { ip: '10.244.1.2', port: 8080, isLocal: true };

@@ -1,6 +1,6 @@
 // From a Service and its slices to the routes of its ports: who takes packets, who is left out, what is said of it.
-import { routesOf } from '../../../../actors/node/agent/proxy/compile.ts';
-import { RouteTable } from '../../../../actors/node/agent/proxy/route-table.ts';
+import { routesOf } from '../../../../actors/node/agent/network/proxy/compile.ts';
+import { RouteTable } from '../../../../actors/node/agent/network/proxy/route-table.ts';
 import type { EndpointSlice } from '../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../schemas/service/kind.ts';
 import type { ServiceSpec, ServiceStatus } from '../../../../schemas/service/spec.ts';

@@ -1,7 +1,7 @@
 // Before a pod of a Service is told to end, every node says that it leads nothing new to it: who is waited for, for how
 // long, and that nothing which is lost on the way breaks it.
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { Drain } from '../../../../actors/node/agent/proxy/drain.ts';
+import { Drain } from '../../../../actors/node/agent/network/proxy/drain.ts';
 import { MemoryPodRoutes } from '../../../../actors/node/drivers/network/memory-routes.ts';
 import { NO_ROUTES } from '../../../../actors/node/drivers/network/routes.ts';
 import { MemoryPacketRules } from '../../../../actors/node/drivers/proxy/memory-rules.ts';

@@ -7,7 +7,7 @@ import {
   staleFlows,
 } from '../../../../actors/node/drivers/network/nftables/flows.ts';
 import { MemoryPacketRules } from '../../../../actors/node/drivers/proxy/memory-rules.ts';
-import type { PortRoute } from '../../../../actors/node/drivers/proxy/port.ts';
+import type { PortRoute } from '../../../../actors/node/ports/proxy.ts';
 import { ManualClock, seededRandom } from '../../../../messaging/memory/index.ts';
 import { portRoute, routesById } from '../../../support/port-routes.ts';
 

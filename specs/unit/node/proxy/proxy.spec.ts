@@ -1,6 +1,6 @@
 // The packets of Services follow what a node knows of them: what is written, when, and what is said when it cannot be.
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { ServiceProxy } from '../../../../actors/node/agent/proxy/proxy.ts';
+import { ServiceProxy } from '../../../../actors/node/agent/network/proxy/proxy.ts';
 import { MemoryPodRoutes } from '../../../../actors/node/drivers/network/memory-routes.ts';
 import { MemoryPacketRules } from '../../../../actors/node/drivers/proxy/memory-rules.ts';
 import { ManualClock, seededRandom } from '../../../../messaging/memory/index.ts';

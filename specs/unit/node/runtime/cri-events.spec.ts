@@ -4,7 +4,7 @@ import path from 'node:path';
 import { loadPackageDefinition, Server, ServerCredentials } from '@grpc/grpc-js';
 import { loadSync, type MessageTypeDefinition } from '@grpc/proto-loader';
 import { connectCri } from '../../../../actors/node/drivers/runtime/cri.ts';
-import type { RuntimeEvent } from '../../../../actors/node/drivers/runtime/port.ts';
+import type { RuntimeEvent } from '../../../../actors/node/ports/runtime.ts';
 import { systemClock } from '../../../../messaging/system/clock.ts';
 
 const FOLDER = path.join(process.cwd(), 'actors/node/drivers/runtime');

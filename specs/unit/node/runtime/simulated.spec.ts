@@ -1,9 +1,5 @@
 // What only the simulated runtime has: scripts, faults, seeds and a clock that is moved by hand.
-import type {
-  ContainerConfig,
-  RuntimeEvent,
-  SandboxConfig,
-} from '../../../../actors/node/drivers/runtime/port.ts';
+
 import {
   SimulatedRuntime,
   type SimulatedRuntimeOptions,
@@ -11,6 +7,7 @@ import {
 import { PodAddresses } from '../../../../actors/node/drivers/simulated/runtime-addresses.ts';
 import { simulatedError } from '../../../../actors/node/drivers/simulated/runtime-errors.ts';
 import { imageReference } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
+import type { ContainerConfig, RuntimeEvent, SandboxConfig } from '../../../../actors/node/ports/runtime.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 

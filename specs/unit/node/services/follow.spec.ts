@@ -1,7 +1,7 @@
 // What a node knows of Services: told by a real host, over cuts, and kept for an agent that starts alone.
 
 import { AGENT_LIMITS } from '../../../../actors/node/agent/limits.ts';
-import { FollowedServices } from '../../../../actors/node/agent/services/follow.ts';
+import { FollowedServices } from '../../../../actors/node/agent/network/services/follow.ts';
 import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';

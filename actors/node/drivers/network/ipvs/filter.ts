@@ -1,7 +1,7 @@
 // The nftables table beside ip_vs, which knows nothing of who asks: who may come in, who has to bear the node's own
 // address so that answers come back this way, and what is refused. Written as a whole whenever it differs. It also says
 // which virtual services are this node's, since ip_vs has one list for everybody. Pure.
-import type { PortRoute, PortRoutes } from '../../proxy/port.ts';
+import type { PortRoute, PortRoutes } from '../../../ports/proxy.ts';
 import { fromOthers, tableOf } from '../nftables/frame.ts';
 import { serviceAddresses, type Virtuals } from './virtual.ts';
 

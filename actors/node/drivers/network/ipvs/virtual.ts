@@ -1,6 +1,6 @@
 // What Services ask of ip_vs, the kernel's load balancer: virtual services, each with the pods behind it. It knows
 // nothing of who asks; what depends on that is told to nftables, see filter.ts. Pure.
-import type { PortRoute, PortRoutes, Target } from '../../proxy/port.ts';
+import type { PortRoute, PortRoutes, Target } from '../../../ports/proxy.ts';
 
 /** How a target is chosen for a new connection, in ip_vs' own words. */
 export const SCHEDULERS = ['rr', 'wrr', 'lc', 'wlc', 'sh', 'dh', 'sed', 'nq'] as const;

@@ -3,7 +3,7 @@
 // made.
 import { createHash } from 'node:crypto';
 import { contains } from '../../../../../schemas/ipv4-range.ts';
-import type { PortRoute, PortRoutes, Target } from '../../proxy/port.ts';
+import type { PortRoute, PortRoutes, Target } from '../../../ports/proxy.ts';
 
 /** The maps and sets of the frame that Services put elements into. */
 export const MAPS = [

@@ -3,7 +3,7 @@
 // flows, as conntrack(8) lists them, by what is led otherwise than before. Pure.
 import { contains } from '../../../../../schemas/ipv4-range.ts';
 import { POD_NETWORK } from '../../../effects.ts';
-import type { PortRoute, PortRoutes, Target } from '../../proxy/port.ts';
+import type { PortRoute, PortRoutes, Target } from '../../../ports/proxy.ts';
 
 /**
  * Where packets over UDP are led: `10.96.0.20:53`, and `:30053` at all addresses of the node. Undefined: by an earlier

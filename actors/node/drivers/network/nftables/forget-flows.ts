@@ -1,6 +1,6 @@
 // Has the kernel forget flows of UDP that it leads where they should not go any more, or not at all: with its next
 // packet each is led anew. Which ones they are is said in flows.ts.
-import type { PortRoutes } from '../../proxy/port.ts';
+import type { PortRoutes } from '../../../ports/proxy.ts';
 import { addressesFrom } from '../ipvs/device.ts';
 import type { Run } from '../real-routes.ts';
 import { mayLeaveFlows, type Places, placesOf, staleFlows } from './flows.ts';

@@ -5,7 +5,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import { POD_NETWORK } from '../../../effects.ts';
-import type { PacketRules, PortRoutes } from '../../proxy/port.ts';
+import type { PacketRules, PortRoutes } from '../../../ports/proxy.ts';
 import { type ProgramResult, runProgram } from '../../runtime/programs.ts';
 import type { Run } from '../real-routes.ts';
 import { changeText } from './change.ts';

@@ -5,8 +5,8 @@ import { loadSync, type PackageDefinition } from '@grpc/proto-loader';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { ownFile } from '../../../../../messaging/system/index.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
+import { VolumeProblem } from '../../../ports/volumes.ts';
 import { cleaned, GRPC, type GrpcFailure } from '../../runtime/cri-errors.ts';
-import { VolumeProblem } from '../../volumes/port.ts';
 
 /** A decoded message; the loader fills in defaults. */
 export type Wire = Record<string, any>;

@@ -4,7 +4,7 @@ import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { sharedEnding } from '../../../../../messaging/ending.ts';
 import type { Clock, Trace } from '../../../../../messaging/ports.ts';
-import { unknownDriver } from '../../../agent/storage/rules.ts';
+import { unknownDriver } from '../../../ports/storage-rules.ts';
 import { ATTACHES, CONTROLLER, type CsiDriver, controlledBy, isBound, registrationOf } from './driver.ts';
 
 const LOOK_MS = 1_000;

@@ -1,7 +1,7 @@
 // The Secrets that a volume refers to for its driver, read from the cluster for each call and kept nowhere.
 import { type SecretReference, secretTexts } from '../../../../volume/driver-secrets.ts';
-import type { References } from '../../../agent/references/port.ts';
-import { VolumeProblem } from '../../volumes/port.ts';
+import type { References } from '../../../ports/references.ts';
+import { VolumeProblem } from '../../../ports/volumes.ts';
 
 export class DriverSecrets {
   private references: Pick<References, 'get'> | undefined;

@@ -3,7 +3,7 @@
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import type { Provision } from '../../../../volume/protocol.ts';
 import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../../../volume/snapshot/protocol.ts';
-import { VolumeProblem } from '../../volumes/port.ts';
+import { VolumeProblem } from '../../../ports/volumes.ts';
 import type { CsiDriver, Wire } from './driver.ts';
 
 const SNAPSHOTS = 'controller/CREATE_DELETE_SNAPSHOT';

@@ -10,9 +10,9 @@ import type {
   ProvisionAnswer,
   Unprovision,
 } from '../../../../volume/protocol.ts';
+import type { MachineVolume, VolumeUse } from '../../../ports/storage.ts';
+import { VolumeProblem } from '../../../ports/volumes.ts';
 import { isMounted } from '../../runtime/mounts.ts';
-import { VolumeProblem } from '../../volumes/port.ts';
-import type { MachineVolume, VolumeUse } from '../port.ts';
 import { type PublishedAt, type StagedAt, unbind, type VolumeKind } from '../real-kinds.ts';
 import { ATTACHES, type CsiDriver, isBound, NotWhereItIs, type Wire } from './driver.ts';
 import type { DriverSecrets } from './secrets.ts';

@@ -1,0 +1,91 @@
+// The ServiceAccount admission plugin: gives a new pod its account, the account's pull secrets and the token volume.
+// An update that omits them, such as a replace with the original manifest, keeps them.
+import { posix } from 'node:path';
+import { keyOf } from '../../../messaging/identity.ts';
+import type { VolumeMount } from '../../../schemas/pod/container.ts';
+import type { Pod } from '../../../schemas/pod/kind.ts';
+import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
+import { DEFAULT_ACCOUNT, type ServiceAccount } from '../../../schemas/service-account.ts';
+import { findObject } from '../../kernel/admission/objects.ts';
+import type { AdmissionPlugin, AdmissionRequest } from '../../kernel/admission/plugin.ts';
+import type { View } from '../../kernel/store/view.ts';
+import {
+  accountOf,
+  addAutomount,
+  isAutomounted,
+  PROVISIONAL_VOLUME,
+  splitAutomount,
+  TOKEN_PATH,
+  tokenVolume,
+  volumeNameFor,
+} from './automount.ts';
+import { rootCaOf } from './root-ca.ts';
+
+export const serviceAccountAdmission: AdmissionPlugin<Pod> = {
+  name: 'ServiceAccount',
+  kinds: ['pods'],
+  mutate(request, host) {
+    const { id, object, oldObject, subresource } = request;
+    if (!object.spec || subresource) return undefined;
+    if (oldObject) return keepAdmitted(oldObject.spec!, object.spec);
+    const account = { plural: 'serviceaccounts', namespace: id.namespace, name: accountOf(object.spec) };
+    const seen = host.view.get(keyOf(account))?.record.object;
+    if (seen || account.name === DEFAULT_ACCOUNT) return admit(request, seen, host.view);
+    return findObject(host, account).then((stored) => admit(request, stored, host.view));
+  },
+};
+
+function admit(request: AdmissionRequest<Pod>, account: ServiceAccount | undefined, view: View): void {
+  const spec = request.object.spec!;
+  const name = accountOf(spec);
+  spec.serviceAccountName = name;
+  spec.serviceAccount = name;
+  // The namespace is about to create its default account.
+  const isMissing = !account && name !== DEFAULT_ACCOUNT;
+  if (isMissing) request.warn(`serviceaccount "${name}" not found: the pod has no API token until it exists`);
+  if (account?.imagePullSecrets?.length && !spec.imagePullSecrets?.length) {
+    spec.imagePullSecrets = structuredClone(account.imagePullSecrets);
+  }
+  const wanted = spec.automountServiceAccountToken ?? account?.automountServiceAccountToken;
+  if (wanted === false || rootCaOf(view) === undefined) return;
+  mountToken(
+    request,
+    isMissing && wanted === undefined ? PROVISIONAL_VOLUME : volumeNameFor(request.id.name),
+  );
+}
+
+function mountToken(request: AdmissionRequest<Pod>, volumeName: string): void {
+  const spec = request.object.spec!;
+  const volume = spec.volumes?.find(isAutomounted) ?? tokenVolume(volumeName);
+  const mounts: [string, VolumeMount][] = [];
+  for (const { name, volumeMounts = [] } of [...(spec.initContainers ?? []), ...(spec.containers ?? [])]) {
+    if (volumeMounts.some(({ mountPath }) => resolved(mountPath) === resolved(TOKEN_PATH))) continue;
+    const parent = volumeMounts.find((mount) => isReadOnlyParent(mount, spec));
+    if (parent)
+      request.warn(`container "${name}" gets no API token: it mounts ${parent.mountPath} read-only`);
+    else mounts.push([name, { name: volume.name, readOnly: true, mountPath: TOKEN_PATH }]);
+  }
+  if (mounts.length > 0) addAutomount(spec, { volume, mounts });
+}
+
+/** The runtime could not create the token's mount point there, and the container would not start. */
+function isReadOnlyParent({ name, mountPath, readOnly }: VolumeMount, spec: PodSpec): boolean {
+  if (!resolved(TOKEN_PATH).startsWith(`${resolved(mountPath)}/`)) return false;
+  const { secret, configMap, projected, downwardAPI } = spec.volumes?.find((one) => one.name === name) ?? {};
+  return Boolean(readOnly || secret || configMap || projected || downwardAPI);
+}
+
+/** In most images `/var/run` is a link to `/run`. */
+function resolved(path = ''): string {
+  return posix.resolve('/', path).replace(/^\/run(?=\/|$)/, '/var/run');
+}
+
+function keepAdmitted(stored: PodSpec, spec: PodSpec): void {
+  if (stored.serviceAccountName === DEFAULT_ACCOUNT && !spec.serviceAccountName) {
+    spec.serviceAccountName = DEFAULT_ACCOUNT;
+    spec.serviceAccount = DEFAULT_ACCOUNT;
+  }
+  if (stored.imagePullSecrets) spec.imagePullSecrets ??= stored.imagePullSecrets;
+  const split = splitAutomount(stored);
+  if (split) addAutomount(spec, split.automount);
+}

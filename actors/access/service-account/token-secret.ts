@@ -1,0 +1,65 @@
+// Fills in Secrets of the type `kubernetes.io/service-account-token`. The token is bound to the Secret and does not
+// expire. The account becomes an owner of the Secret, so that deleting the account deletes it.
+import { keyOf } from '../../../messaging/identity.ts';
+import { bucketsOf } from '../../../messaging/subjects.ts';
+import { configMapKind } from '../../../schemas/config-map.ts';
+import { hasCode } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { SECRET_TYPE, type Secret } from '../../../schemas/secret.ts';
+import { ROOT_CA, serviceAccountKind } from '../../../schemas/service-account.ts';
+import type { Watch } from '../../kernel/dispatch/watch.ts';
+import type { EffectScope } from '../../kernel/registry/definition.ts';
+import type { View } from '../../kernel/store/view.ts';
+import { rootCaOf } from './root-ca.ts';
+import { ISSUER, named, signToken } from './tokens.ts';
+
+const ACCOUNT_NAME = 'kubernetes.io/service-account.name';
+const ACCOUNT_UID = 'kubernetes.io/service-account.uid';
+
+const isUnfilled = ({ type, data, immutable }: Secret): boolean =>
+  type === SECRET_TYPE.token && !data?.token && !immutable;
+const accountName = ({ metadata }: Secret): string => metadata.annotations?.[ACCOUNT_NAME] ?? '';
+
+export const TOKEN_SECRET_WATCHES: readonly Watch<Secret>[] = [
+  { kind: serviceAccountKind, references: (secret) => (isUnfilled(secret) ? [accountName(secret)] : []) },
+  { kind: configMapKind, references: (secret) => (isUnfilled(secret) ? [ROOT_CA] : []) },
+];
+
+/** The account whose token the Secret can be given now. */
+export function accountToFill(secret: Secret, view: View): KubeObject | undefined {
+  if (!isUnfilled(secret) || secret.metadata.deletionTimestamp || rootCaOf(view) === undefined)
+    return undefined;
+  const { namespace = '', annotations } = secret.metadata;
+  const account = view.get(keyOf({ plural: 'serviceaccounts', namespace, name: accountName(secret) }))?.record
+    .object;
+  const uid = annotations?.[ACCOUNT_UID];
+  return !uid || uid === account?.metadata.uid ? account : undefined;
+}
+
+export async function fillToken(_params: unknown, scope: EffectScope): Promise<undefined> {
+  const { self, view, world, cluster } = scope;
+  const entry = view.get(keyOf(self));
+  const account = entry && accountToFill(entry.record.object, view);
+  if (!account) return;
+  const secret = entry.record.object;
+  const bucket = await world.store.bucket(bucketsOf(cluster).objects);
+  const binding = { namespace: self.namespace, serviceaccount: named(account), secret: named(secret) };
+  const token = await signToken({ view, bucket, world }, binding, [ISSUER]);
+  const others = (secret.metadata.ownerReferences ?? []).filter(({ uid }) => uid !== account.metadata.uid);
+  const body = {
+    metadata: {
+      annotations: { [ACCOUNT_UID]: account.metadata.uid },
+      ownerReferences: [...others, { apiVersion: 'v1', kind: 'ServiceAccount', ...named(account) }],
+    },
+    stringData: { token, namespace: self.namespace, 'ca.crt': rootCaOf(view) },
+  };
+  try {
+    await scope.ask(
+      self,
+      { type: 'object.patch', body },
+      { options: { resourceVersion: String(entry.revision) } },
+    );
+  } catch (error) {
+    if (!hasCode(error, 'CONFLICT', 'NOT_FOUND')) throw error;
+  }
+}

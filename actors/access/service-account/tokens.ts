@@ -1,0 +1,140 @@
+// Signs and verifies ServiceAccount tokens: JWTs with Kubernetes' claims. A token is valid only while its account and
+// the object that it is bound to exist with the same UIDs.
+import type { JWTPayload } from 'jose';
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import type { UserInfo } from '../../../schemas/access/user.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { readKept } from '../../kernel/store/kept.ts';
+import { ALGORITHM, ensureKey, storedKey, type TokenHost } from './signing-key.ts';
+
+/** The issuer of all tokens, and the audience of those that the API accepts. */
+export const ISSUER = 'https://kubernetes.default.svc.cluster.local';
+/** Tolerance for clock differences between hosts, and the validity past an object's deletion timestamp. */
+const LEEWAY_SECONDS = 60;
+const EXTRA = 'authentication.kubernetes.io';
+
+export interface Named {
+  readonly name: string;
+  readonly uid?: string;
+}
+
+/** The `kubernetes.io` claim. With `pod`, `node` is informational. */
+export interface Binding {
+  readonly namespace: string;
+  readonly serviceaccount: Named;
+  readonly pod?: Named;
+  readonly secret?: Named;
+  readonly node?: Named;
+}
+
+type Claims = JWTPayload & { readonly 'kubernetes.io': Binding };
+
+export function named({ metadata: { name, uid } }: KubeObject): Named {
+  return { name, uid };
+}
+
+/** Without `seconds` the token does not expire. */
+export async function signToken(
+  host: TokenHost,
+  binding: Binding,
+  audiences: readonly string[],
+  seconds?: number,
+): Promise<string> {
+  const [{ SignJWT }, key] = await Promise.all([import('jose'), ensureKey(host)]);
+  const now = Math.floor(host.world.clock.now() / 1_000);
+  const claims: Claims = {
+    aud: [...audiences],
+    exp: seconds === undefined ? undefined : now + seconds,
+    iat: now,
+    iss: ISSUER,
+    jti: host.world.random.uuid(),
+    'kubernetes.io': binding,
+    nbf: now,
+    sub: `system:serviceaccount:${binding.namespace}:${binding.serviceaccount.name}`,
+  };
+  return new SignJWT(claims).setProtectedHeader({ alg: ALGORITHM, kid: key.id }).sign(key.privateKey);
+}
+
+/** Returns the token's user, and which of `audiences` it is valid for (default: the API). Errors: `UNAUTHORIZED`. */
+export async function verifyServiceAccountToken(
+  token: string,
+  audiences: readonly string[] | undefined,
+  host: TokenHost,
+): Promise<{ user: UserInfo; audiences: string[] }> {
+  const claims = await verifiedClaims(token, host);
+  const wanted = audiences?.length ? audiences : [ISSUER];
+  const shared = wanted.filter((audience) => [claims.aud].flat().includes(audience));
+  if (shared.length === 0) {
+    const [has, needs] = [claims.aud, wanted].map((list) => JSON.stringify(list));
+    throw invalid(`token audiences ${has} is invalid for the target audiences ${needs}`);
+  }
+  const { namespace, serviceaccount, pod, secret, node } = claims['kubernetes.io'];
+  await checkExists(host, 'serviceaccounts', namespace, serviceaccount);
+  if (pod) await checkExists(host, 'pods', namespace, pod);
+  else if (secret) await checkExists(host, 'secrets', namespace, secret);
+  else if (node) await checkExists(host, 'nodes', '', node);
+  return { user: userOf(claims), audiences: shared };
+}
+
+/** Reads the store when the view, which can lag, has no such object or one with another UID. */
+export async function currentObject(
+  { view, bucket }: TokenHost,
+  id: ActorId,
+  uid?: string,
+): Promise<KubeObject | undefined> {
+  const seen = view.get(keyOf(id))?.record.object;
+  return seen && (!uid || seen.metadata.uid === uid) ? seen : (await readKept(bucket, id))?.record.object;
+}
+
+async function verifiedClaims(token: string, host: TokenHost): Promise<Claims> {
+  const [{ jwtVerify, errors }, key] = await Promise.all([import('jose'), storedKey(host)]);
+  if (!key) throw invalid('invalid bearer token');
+  try {
+    const { payload } = await jwtVerify<Claims>(token, key.publicKey, {
+      algorithms: [ALGORITHM],
+      issuer: ISSUER,
+      clockTolerance: LEEWAY_SECONDS,
+      currentDate: new Date(host.world.clock.now()),
+    });
+    return payload;
+  } catch (error) {
+    throw invalid(
+      error instanceof errors.JWTExpired ? 'service account token has expired' : 'invalid bearer token',
+    );
+  }
+}
+
+async function checkExists(
+  host: TokenHost,
+  plural: string,
+  namespace: string,
+  { name, uid }: Named,
+): Promise<void> {
+  const metadata = (await currentObject(host, { plural, namespace, name }, uid))?.metadata;
+  const deletedAt = metadata?.deletionTimestamp ? Date.parse(metadata.deletionTimestamp) : Infinity;
+  if (metadata && metadata.uid === uid && host.world.clock.now() < deletedAt + LEEWAY_SECONDS * 1_000) return;
+  throw invalid(`service account token has been invalidated: ${plural} "${name}" was deleted`);
+}
+
+function userOf({ sub, jti, 'kubernetes.io': { namespace, serviceaccount, pod, node } }: Claims): UserInfo {
+  const extra = {
+    'credential-id': `JTI=${jti}`,
+    'node-name': node?.name,
+    'node-uid': node?.uid,
+    'pod-name': pod?.name,
+    'pod-uid': pod?.uid,
+  };
+  return {
+    username: sub!,
+    uid: serviceaccount.uid,
+    groups: ['system:serviceaccounts', `system:serviceaccounts:${namespace}`, 'system:authenticated'],
+    extra: Object.fromEntries(
+      Object.entries(extra).flatMap(([key, value]) => (value ? [[`${EXTRA}/${key}`, [value]]] : [])),
+    ),
+  };
+}
+
+function invalid(message: string): TroupeError {
+  return new TroupeError('UNAUTHORIZED', message);
+}

@@ -1,0 +1,81 @@
+// The `request` of an AdmissionReview, and what its `response` means.
+
+import { deleteOptionsOf } from '../../../messaging/verb-options.ts';
+import { ADMINISTRATOR, serviceAccountUser, type UserInfo } from '../../../schemas/access/user.ts';
+import { ERRORS, type ErrorCode, TroupeError } from '../../../schemas/errors.ts';
+import { converted, groupOf, type Kind, resourceOf, versionOf } from '../../../schemas/kind.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { AdmissionRequest } from '../../kernel/admission/plugin.ts';
+
+const OPTIONS = { CREATE: 'CreateOptions', UPDATE: 'UpdateOptions', DELETE: 'DeleteOptions' } as const;
+/** The codes that a denial keeps. Controllers would take others, such as 404, for a fact about the object. */
+const DENIALS: readonly ErrorCode[] = ['FORBIDDEN', 'INVALID', 'INTERNAL', 'TOO_MANY_REQUESTS'];
+const MAX_MESSAGE = 4_096;
+
+/** `kind`: the version that the webhook asks for. */
+export async function reviewOf(request: AdmissionRequest, kind: Kind): Promise<Record<string, unknown>> {
+  const { id, operation, subresource, object, oldObject, resourceVersion, dryRun } = request;
+  // The object of a subresource can be of another kind, such as Scale.
+  const isOwn = object.kind === kind.kind;
+  const shown = async (one: KubeObject) => {
+    if (!isOwn) return one;
+    const metadata = { ...one.metadata, resourceVersion: resourceVersion?.toString() };
+    return converted({ ...one, metadata }, kind);
+  };
+  const groupVersion = (of: { apiVersion: string }) => ({ group: groupOf(of), version: versionOf(of) });
+  const typeOf = (version: Kind) => ({ ...groupVersion(isOwn ? version : object), kind: object.kind });
+  const resource = (version: Kind) => ({ ...groupVersion(version), resource: resourceOf(version) });
+  return {
+    kind: typeOf(kind),
+    resource: resource(kind),
+    subResource: subresource,
+    requestKind: typeOf(request.kind),
+    requestResource: resource(request.kind),
+    requestSubResource: subresource,
+    name: id.name,
+    namespace: id.plural === 'namespaces' ? id.name : id.namespace || undefined,
+    operation,
+    userInfo: request.user ?? senderOf(request),
+    object: operation === 'DELETE' ? null : await shown(object),
+    oldObject: oldObject ? await shown(oldObject) : null,
+    dryRun,
+    options: optionsOf(request),
+  };
+}
+
+function optionsOf({ operation, options, body, dryRun }: AdmissionRequest): object | null {
+  if (operation === 'CONNECT') return null;
+  const { fieldManager, fieldValidation } = options;
+  const own = operation === 'DELETE' ? deleteOptionsOf(body, options) : { fieldManager, fieldValidation };
+  return {
+    ...own,
+    apiVersion: 'meta.k8s.io/v1',
+    kind: OPTIONS[operation],
+    dryRun: dryRun ? ['All'] : undefined,
+  };
+}
+
+/** Policies usually exempt nodes and the ServiceAccounts of kube-system. */
+function senderOf({ from = '' }: AdmissionRequest): UserInfo {
+  if (from === 'api') return ADMINISTRATOR;
+  if (from.startsWith('node/'))
+    return { username: `system:node:${from.slice('node/'.length)}`, groups: ['system:nodes'] };
+  const [, kind = 'troupe'] = /^([a-z]+?)s?[._]/.exec(from) ?? [];
+  return serviceAccountUser('kube-system', `${kind}-controller`);
+}
+
+/** True for a webhook's denial, and for the failure to call one or to apply its patch. */
+export function isWebhookError(error: unknown): boolean {
+  return (
+    error instanceof TroupeError &&
+    /^(Internal error occurred: )?(admission|failed calling) webhook "/.test(error.message)
+  );
+}
+
+export function denial(webhook: string, status: Record<string, unknown> | undefined): TroupeError {
+  const code = DENIALS.find((one) => ERRORS[one].http === status?.code) ?? 'BAD_REQUEST';
+  const reason = String(status?.message || status?.reason || '').slice(0, MAX_MESSAGE);
+  const message = `admission webhook "${webhook}" denied the request${reason ? `: ${reason}` : ' without explanation'}`;
+  // Without causes, the client takes a 429 for a full queue and retries it.
+  return new TroupeError(code, message, { details: code === 'TOO_MANY_REQUESTS' ? { causes: [] } : {} });
+}

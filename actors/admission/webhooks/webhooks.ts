@@ -1,0 +1,194 @@
+// The two kinds of admission webhook configuration, and the plugins that call their webhooks.
+import * as E from 'fp-ts/lib/Either.js';
+import { TroupeError } from '../../../schemas/errors.ts';
+import { REVIEW_VERSIONS } from '../../../schemas/extension/client-config.ts';
+import {
+  mutatingWebhookKind,
+  validatingWebhookKind,
+  type Webhook,
+  type WebhookConfiguration,
+} from '../../../schemas/extension/webhook-configuration.ts';
+import { converted, type Kind } from '../../../schemas/kind.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { jsonPatch } from '../../../schemas/patch/json-patch.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
+import { decodeMutated } from '../../kernel/admission/chain.ts';
+import { paced } from '../../kernel/admission/pacing.ts';
+import {
+  type AdmissionHost,
+  type AdmissionPlugin,
+  type AdmissionRequest,
+  WEBHOOK_ORDER,
+} from '../../kernel/admission/plugin.ts';
+import { summarize } from '../../kernel/dispatch/view-index.ts';
+import type { ActorDefinition } from '../../kernel/registry/definition.ts';
+import { passiveActor } from '../../kernel/registry/passive.ts';
+import { matchedVersion, matchesConditions, matchesSelectors } from '../matching.ts';
+import { parsed, sendReview, whySimulated } from './call.ts';
+import { denial, reviewOf } from './review.ts';
+
+const webhooksIn = summarize(({ record }) => (record.object as WebhookConfiguration).webhooks ?? []);
+
+export const WEBHOOK_CONFIGURATIONS: readonly ActorDefinition[] = [
+  definitionOf(mutatingWebhookKind, {
+    mutate(request, host) {
+      const hooks = hooksFor(mutatingWebhookKind, request, host);
+      return hooks && mutate(hooks, request, host);
+    },
+  }),
+  definitionOf(validatingWebhookKind, {
+    validate(request, host) {
+      const hooks = hooksFor(validatingWebhookKind, request, host);
+      return hooks && validate(hooks, request, host);
+    },
+  }),
+];
+
+function definitionOf(kind: Kind, hooks: Partial<AdmissionPlugin>): ActorDefinition {
+  const warning: AdmissionPlugin<WebhookConfiguration> = {
+    name: 'SimulatedWebhookWarning',
+    kinds: [kind.plural],
+    validate({ object: { webhooks = [] }, warn }, host) {
+      for (const { name, clientConfig } of webhooks) {
+        const why = whySimulated(clientConfig, host);
+        if (why) warn(`admission webhook "${name}" will be skipped: ${why}`);
+      }
+    },
+  };
+  const operations = ['CREATE', 'UPDATE', 'DELETE', 'CONNECT'] as const;
+  return {
+    ...passiveActor(kind),
+    plugins: [
+      warning,
+      {
+        name: kind.kind,
+        operations,
+        order: WEBHOOK_ORDER,
+        isActive: ({ view }) => view.count(kind.plural) > 0,
+        ...hooks,
+      },
+    ],
+  };
+}
+
+/** The webhooks whose rules match, by the name of their configuration; undefined when there are none. */
+function hooksFor(kind: Kind, request: AdmissionRequest, { view }: AdmissionHost): Webhook[] | undefined {
+  if (view.count(kind.plural) === 0) return undefined;
+  // A broken webhook must block neither its own removal nor the start of a host.
+  if (request.kind.apiVersion === kind.apiVersion || request.from === 'host') return undefined;
+  const hooks = [...view.all(kind.plural)]
+    .sort((a, b) => (a.key < b.key ? -1 : 1))
+    .flatMap(webhooksIn)
+    .filter((hook) => matchedVersion(hook, request));
+  return hooks.length > 0 ? hooks : undefined;
+}
+
+async function validate(hooks: Webhook[], request: AdmissionRequest, host: AdmissionHost): Promise<void> {
+  const results = await Promise.allSettled(hooks.map((hook) => invoke(hook, request, host)));
+  for (const result of results) if (result.status === 'rejected') throw result.reason;
+}
+
+/** Calls the webhooks in order, and then once more those with `IfNeeded` whose result has changed since. */
+async function mutate(
+  hooks: Webhook[],
+  request: AdmissionRequest,
+  host: AdmissionHost,
+): Promise<KubeObject | undefined> {
+  const current = { ...request };
+  const results = new Map<Webhook, KubeObject>();
+  const run = async (hook: Webhook) => {
+    const invoked = await invoke(hook, current, host);
+    if (!invoked) return;
+    if (invoked.patch.length > 0) {
+      const object = await patched(hook, invoked, request);
+      if (!sameJson(object, current.object)) current.object = object;
+    }
+    if (hook.reinvocationPolicy === 'IfNeeded') results.set(hook, current.object);
+  };
+  for (const hook of hooks) await run(hook);
+  for (const [hook, result] of [...results]) if (result !== current.object) await run(hook);
+  return current.object === request.object ? undefined : current.object;
+}
+
+interface Invoked {
+  /** The object that the webhook received. */
+  readonly sent: unknown;
+  readonly patch: readonly unknown[];
+}
+
+async function patched(
+  { name }: Webhook,
+  { sent, patch }: Invoked,
+  request: AdmissionRequest,
+): Promise<KubeObject> {
+  try {
+    if (['DELETE', 'CONNECT'].includes(request.operation))
+      throw new Error(`${request.operation} has no object to change`);
+    const object = jsonPatch(sent, patch) as KubeObject;
+    const { kind, apiVersion } = sent as KubeObject;
+    if (object.kind !== kind || object.apiVersion !== apiVersion)
+      throw new Error('kind and apiVersion cannot be changed');
+    if (kind !== request.kind.kind) return object;
+    // Only Troupe writes these.
+    const { resourceVersion, deletionTimestamp, deletionGracePeriodSeconds } = request.object.metadata;
+    const metadata = { ...object.metadata, resourceVersion, deletionTimestamp, deletionGracePeriodSeconds };
+    return decodeMutated(await converted({ ...object, metadata }, request.kind), request);
+  } catch (error) {
+    throw internal(`admission webhook "${name}" returned an invalid patch`, error);
+  }
+}
+
+/** Undefined when the webhook does not apply, or failed and may be ignored. Throws its denial. */
+async function invoke(
+  hook: Webhook,
+  request: AdmissionRequest,
+  host: AdmissionHost,
+): Promise<Invoked | undefined> {
+  const { name, clientConfig, timeoutSeconds, failurePolicy } = hook;
+  if (!(await matchesSelectors(hook, request, host))) return undefined;
+  const review = await reviewOf(request, matchedVersion(hook, request)!);
+  const skip = (why: string) => void request.warn(`admission webhook "${name}" was skipped: ${why}`);
+  // `failurePolicy` applies to a condition that fails, but not to an overloaded host.
+  const matched = await paced(host.world.clock, hook, () =>
+    E.tryCatch(() => matchesConditions(hook, review), E.toError),
+  );
+  let response: Record<string, any>;
+  let patch: unknown[];
+  try {
+    if (E.isLeft(matched)) throw matched.left;
+    if (!matched.right) return undefined;
+    const why = whySimulated(clientConfig, host);
+    if (why) return skip(why);
+    const version = hook.admissionReviewVersions.find((one) => REVIEW_VERSIONS.includes(one));
+    const body = { apiVersion: `admission.k8s.io/${version}`, kind: 'AdmissionReview', request: review };
+    response = await sendReview(clientConfig, body, timeoutSeconds!, host);
+    patch = response.allowed === true ? patchIn(response, hook) : [];
+  } catch (error) {
+    if (failurePolicy === 'Ignore') return skip((error as Error).message);
+    throw internal(`failed calling webhook "${name}"`, error);
+  }
+  for (const warning of [response.warnings ?? []].flat()) request.warn(String(warning));
+  if (response.allowed !== true) throw denial(name, response.status);
+  return { sent: review.object, patch };
+}
+
+function patchIn(
+  { patch, patchType = 'JSONPatch' }: Record<string, any>,
+  { reinvocationPolicy }: Webhook,
+): unknown[] {
+  if (!patch) return [];
+  const operations = parsed(Buffer.from(String(patch), 'base64').toString(), 'response.patch') ?? [];
+  if (patchType !== 'JSONPatch' || !Array.isArray(operations))
+    throw new Error('response.patch is not a JSONPatch');
+  // Only a mutating webhook has this field.
+  if (!reinvocationPolicy && operations.length > 0)
+    throw new Error('validating webhook may not return response.patch');
+  return operations;
+}
+
+function internal(what: string, error: unknown): TroupeError {
+  return new TroupeError(
+    'INTERNAL',
+    `Internal error occurred: ${what}: ${(error as Error).message.slice(0, 1_024)}`,
+  );
+}

@@ -1,0 +1,45 @@
+// The decisions of an APIService: it records whether its extension API server is available.
+import * as t from 'io-ts';
+import { assign, setup } from 'xstate';
+import type { APIService } from '../../../schemas/extension/api-service.ts';
+import { effect, machineTypes } from '../../kernel/registry/machine-types.ts';
+
+export const Checked = t.type({
+  type: t.literal('apiservice.checked'),
+  isAvailable: t.boolean,
+  reason: t.string,
+  message: t.string,
+});
+export type Availability = Omit<t.TypeOf<typeof Checked>, 'type'>;
+
+interface Context {
+  readonly object: APIService;
+  readonly availability?: Availability & { readonly since: number };
+}
+
+export const apiServiceMachine = setup({
+  types: machineTypes<Context, t.TypeOf<typeof Checked> | { type: 'apiservice.check' }>(),
+  actions: { check: effect<undefined>() },
+}).createMachine({
+  id: 'apiservice',
+  context: ({ input }) => input,
+  initial: 'present',
+  states: {
+    present: {
+      tags: 'settled',
+      on: {
+        'apiservice.check': { actions: 'check' },
+        'apiservice.checked': {
+          // Each commit causes another check, and a message can differ every time.
+          guard: ({ context, event }) => context.availability?.reason !== event.reason,
+          actions: assign(({ context: { availability }, event: { isAvailable, reason, message, at } }) => {
+            const since = availability?.isAvailable === isAvailable ? availability.since : at;
+            return { availability: { isAvailable, reason, message, since } };
+          }),
+        },
+        'object.deleted': 'gone',
+      },
+    },
+    gone: { type: 'final' },
+  },
+});

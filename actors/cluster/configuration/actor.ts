@@ -1,0 +1,26 @@
+// The ConfigMap and Secret actors: they exist, hold values, and announce their changes. Nobody may learn of a value
+// here but by asking the API for the object.
+
+import { configMapKind } from '../../../schemas/config-map.ts';
+import { secretKind } from '../../../schemas/secret.ts';
+import { accountToFill, fillToken, TOKEN_SECRET_WATCHES } from '../../access/service-account/token-secret.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { passiveActor } from '../../kernel/registry/passive.ts';
+import { secretMachine } from './secret-machine.ts';
+
+export const ConfigMap = passiveActor(configMapKind);
+
+const RETRY_MS = 5_000;
+
+export const Secret = defineKind({
+  schema: secretKind,
+  machine: secretMachine,
+  watches: TOKEN_SECRET_WATCHES,
+  needsReconcile: ({ record }, view) => accountToFill(record.object, view) !== undefined,
+  observe({ context, view, requeueIn }) {
+    if (!accountToFill(context.object, view)) return undefined;
+    requeueIn(RETRY_MS);
+    return { type: 'token.missing' };
+  },
+  effects: { fillToken },
+});

@@ -1,0 +1,17 @@
+// A Secret exists until it is deleted. A ServiceAccount token Secret also requests its token.
+import { setup } from 'xstate';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { effect, machineTypes } from '../../kernel/registry/machine-types.ts';
+
+export const secretMachine = setup({
+  types: machineTypes<{ object: KubeObject }, { type: 'token.missing' }>(),
+  actions: { fillToken: effect() },
+}).createMachine({
+  id: 'secret',
+  context: ({ input }) => input,
+  initial: 'present',
+  states: {
+    present: { tags: 'settled', on: { 'token.missing': { actions: 'fillToken' }, 'object.deleted': 'gone' } },
+    gone: { type: 'final' },
+  },
+});

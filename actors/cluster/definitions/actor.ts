@@ -1,0 +1,109 @@
+// The CustomResourceDefinition kind. Deleting a definition deletes its objects first.
+
+import * as t from 'io-ts';
+import { bucketsOf, subjectsOf } from '../../../messaging/subjects.ts';
+import { storagePlural } from '../../../schemas/custom/custom-kind.ts';
+import {
+  type CustomResourceDefinition as Definition,
+  definitionKind,
+  HOSTED,
+} from '../../../schemas/custom/definition.ts';
+import { Findings } from '../../../schemas/findings.ts';
+import { groupOf } from '../../../schemas/kind.ts';
+import { KINDS } from '../../../schemas/kinds.ts';
+import { invalid } from '../../../schemas/validate.ts';
+import { whySimulated } from '../../admission/webhooks/call.ts';
+import { summarize } from '../../kernel/dispatch/view-index.ts';
+import { deleteObject, writeObjects } from '../../kernel/dispatch/writes.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
+import type { EffectScope } from '../../kernel/registry/definition.ts';
+import { hasHost } from '../../kernel/registry/hosted.ts';
+import type { View } from '../../kernel/store/view.ts';
+import { definitionMachine } from './machine.ts';
+
+const specIn = summarize(({ record }) => {
+  const { group, names } = (record.object as Definition).spec!;
+  return { group, kind: names.kind, plural: names.plural };
+});
+
+export const CustomResourceDefinition = defineKind({
+  schema: definitionKind,
+  machine: definitionMachine,
+  events: t.type({ type: t.literal('definition.drained'), isEmpty: t.boolean }),
+  effects: {
+    deleteObjects: async (_params, scope) => ({
+      type: 'definition.drained',
+      isEmpty: await deleteObjects(scope),
+    }),
+  },
+  plugins: [
+    {
+      name: 'SimulatedConversionWarning',
+      kinds: [definitionKind.plural],
+      validate({ object, warn }, host) {
+        const webhook = (object as Definition).spec!.conversion?.webhook;
+        const why = webhook && whySimulated(webhook.clientConfig, host);
+        if (why)
+          warn(`the conversion webhook will be skipped, so versions differ only in apiVersion: ${why}`);
+      },
+    },
+  ],
+  checkLimits(before, after, { view }) {
+    if (!before) checkNamesFree(after as Definition, view);
+  },
+  status({ context: { object, storedVersions } }) {
+    const { creationTimestamp, deletionTimestamp } = object.metadata;
+    const condition = (
+      type: string,
+      reason: string,
+      message: string,
+      lastTransitionTime = creationTimestamp,
+    ) => ({ type, status: 'True', reason, message, lastTransitionTime });
+    const conditions = [
+      condition('NamesAccepted', 'NoConflicts', 'no conflicts found'),
+      condition('Established', 'InitialNamesAccepted', 'the initial names have been accepted'),
+    ];
+    if (deletionTimestamp)
+      conditions.push(
+        condition(
+          'Terminating',
+          'InstanceDeletionInProgress',
+          'objects are being deleted',
+          deletionTimestamp,
+        ),
+      );
+    return { acceptedNames: object.spec!.names, conditions, storedVersions };
+  },
+});
+
+function checkNamesFree({ metadata, spec }: Definition, view: View): void {
+  const taken = [
+    ...KINDS.map((kind) => ({ ...kind, group: groupOf(kind) })),
+    ...[...view.all(definitionKind.plural)].map(specIn).filter(({ plural }) => plural !== spec!.names.plural),
+  ];
+  const findings = new Findings();
+  for (const field of ['plural', 'kind'] as const) {
+    const name = spec!.names[field];
+    if (taken.some((other) => other.group === spec!.group && other[field] === name)) {
+      findings.invalid(`spec.names.${field}`, name, `is already in use in the group ${spec!.group}`);
+    }
+  }
+  if (!findings.clean) throw invalid(definitionKind, metadata.name, findings.causes);
+}
+
+/** Resolves to true when no object is left. */
+async function deleteObjects(scope: EffectScope): Promise<boolean> {
+  const { view, world, cluster, object } = scope;
+  const plural = storagePlural(object.metadata.name);
+  const bucket = await world.store.bucket(bucketsOf(cluster).objects);
+  await view.reach(await bucket.lastRevision());
+  const entries = [...view.all(plural)];
+  if (object.metadata.annotations?.[HOSTED] && !(await hasHost(world.bus, subjectsOf(cluster), plural))) {
+    // The service is gone, so no actor can run its cleanup. This is the way to uninstall its kind.
+    for (const { key, revision } of entries) await view.reach(await bucket.delete(key, revision));
+  } else {
+    const live = entries.filter(({ record }) => record.object.metadata.deletionTimestamp === undefined);
+    await writeObjects({ writes: live.map(deleteObject) }, scope);
+  }
+  return view.count(plural) === 0;
+}

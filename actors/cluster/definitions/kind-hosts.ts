@@ -1,0 +1,95 @@
+// Runs users' kinds in this process. Each kind has its own shards, shared among the processes that host it, so a
+// service can gain a kind during a rolling update. All kinds of one process read one view.
+
+import { subjectsOf } from '../../../messaging/subjects.ts';
+import { definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
+import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import { KINDS } from '../../../schemas/kinds.ts';
+import { RoleBinding } from '../../access/roles.ts';
+import { ADMISSION_POLICIES } from '../../admission/policies/policies.ts';
+import { ResourceQuota } from '../../admission/quota/actor.ts';
+import { WEBHOOK_CONFIGURATIONS } from '../../admission/webhooks/webhooks.ts';
+import { Host } from '../../kernel/host.ts';
+import type { HostOptions } from '../../kernel/host-options.ts';
+import { KERNEL_LIMITS } from '../../kernel/limits.ts';
+import type { ActorDefinition } from '../../kernel/registry/definition.ts';
+import { passiveActor } from '../../kernel/registry/passive.ts';
+import { Router } from '../../kernel/sharding/router.ts';
+import { openBuckets } from '../../kernel/store/host-buckets.ts';
+import { garbageCollection } from '../garbage-collector.ts';
+import { registerCustomKinds } from './registration.ts';
+
+export type KindHostOptions = Pick<
+  HostOptions,
+  'world' | 'cluster' | 'name' | 'limits' | 'definitions' | 'view' | 'freeDiskBytes'
+>;
+
+export interface KindHosts {
+  readonly hosts: readonly Host[];
+  /** Hands the actors over to the other replicas. */
+  stop(): Promise<void>;
+  crash(): void;
+}
+
+export async function startKindHosts({
+  definitions,
+  view,
+  world,
+  cluster,
+  name,
+  limits,
+  freeDiskBytes,
+}: KindHostOptions): Promise<KindHosts> {
+  // The last to start is the first to stop, since the first may own the view.
+  const hosts: Host[] = [];
+  const stop = async () => {
+    for (const host of hosts.splice(0)) await host.stop();
+  };
+  const crash = () => {
+    for (const host of hosts.splice(0)) host.crash();
+  };
+  const shared = { world, cluster, name, limits, freeDiskBytes, door: false, prepare: registerCustomKinds };
+  try {
+    for (const definition of definitions) {
+      const opened = await openBuckets(shared);
+      await publish(definition, shared, opened.settled.shards);
+      const known = [
+        ...KINDS.map(passiveActor),
+        ...WEBHOOK_CONFIGURATIONS,
+        ...ADMISSION_POLICIES,
+        RoleBinding,
+        ResourceQuota,
+        definition,
+      ];
+      const own = { definitions: known, hostedKind: definition.kind.plural, sharedRule: garbageCollection() };
+      hosts.unshift(await Host.start({ ...shared, ...own, view: view ?? hosts[0]?.view }, opened));
+    }
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+  return { hosts: [...hosts], stop, crash };
+}
+
+/** Stores the kind as a CustomResourceDefinition, from which every host and gateway serves it. */
+async function publish(
+  { crd: body }: ActorDefinition,
+  { world, cluster }: Pick<HostOptions, 'world' | 'cluster'>,
+  shards: number,
+): Promise<void> {
+  const limits = { ...KERNEL_LIMITS, shards };
+  const router = new Router({
+    ...world,
+    subjects: subjectsOf(cluster),
+    limits,
+    newId: () => world.random.uuid(),
+  });
+  const id = { plural: definitionKind.plural, namespace: '', name: body!.metadata.name };
+  try {
+    await router.ask(id, { type: 'object.apply', body }, { from: 'host' });
+  } catch (cause) {
+    if (!hasCode(cause, 'INVALID') || !cause.message.includes(HOSTED)) throw cause;
+    const text = `the CustomResourceDefinition ${id.name} exists and does not come from defineKind`;
+    throw new TroupeError('CONFLICT', `${text}: delete it, or choose another group or plural`, { cause });
+  }
+}

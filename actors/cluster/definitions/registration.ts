@@ -1,0 +1,58 @@
+// Keeps a host's registry in step with the stored CustomResourceDefinitions.
+import { idOfKey } from '../../../messaging/identity.ts';
+import { customKind, storagePlural } from '../../../schemas/custom/custom-kind.ts';
+import { type CustomResourceDefinition, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
+import type { Kind } from '../../../schemas/kind.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { orThrow } from '../../../schemas/or-throw.ts';
+import { validateUpdate } from '../../../schemas/validate.ts';
+import type { Caller } from '../../admission/webhooks/call.ts';
+import type { Host } from '../../kernel/host.ts';
+import type { ActorDefinition } from '../../kernel/registry/definition.ts';
+import { passiveActor } from '../../kernel/registry/passive.ts';
+import { scale } from '../../workload/scale.ts';
+import { withConversion } from './conversion.ts';
+
+export function registerCustomKinds(host: Caller & Pick<Host, 'registry' | 'hostedKind'>): void {
+  const { view, registry, hostedKind } = host;
+  view.onEach([definitionKind.plural], ({ key, now }) => {
+    const plural = storagePlural(idOfKey(key).name);
+    // The host of a user's kind has the definition with the machine.
+    if (plural === hostedKind) return;
+    if (now) registry.set(definitionFor(now.record.object as CustomResourceDefinition, now.revision, host));
+    else registry.delete(plural);
+  });
+}
+
+function definitionFor(
+  definition: CustomResourceDefinition,
+  revision: number,
+  caller: Caller,
+): ActorDefinition {
+  const convertible = (kind: Kind) => withConversion(kind, definition.spec!.conversion?.webhook, caller);
+  const stored = convertible(customKind(definition));
+  const isHosted = Boolean(definition.metadata.annotations?.[HOSTED]);
+  // The status of a user's kind comes from its machine.
+  const versions = stored.versions!.map((kind) => ({
+    ...convertible(kind),
+    revision,
+    ...(isHosted && { status: undefined }),
+  }));
+  const checkUpdate = (before: KubeObject, after: KubeObject) => {
+    orThrow(
+      validateUpdate(
+        before,
+        after,
+        versions.find(({ apiVersion }) => apiVersion === after.apiVersion) ?? stored,
+      ),
+    );
+  };
+  return {
+    ...passiveActor({ ...stored, versions }),
+    checkUpdate,
+    checkStatus: checkUpdate,
+    verbs: stored.scale && { scale },
+    isHosted,
+    isTerminating: definition.metadata.deletionTimestamp !== undefined,
+  };
+}

@@ -1,0 +1,44 @@
+// Announces facts of pods that only their node knows, in the form that actors announce theirs. News, not state: nothing
+// is kept for later when the cluster is away.
+import { keyOf } from '../../../../messaging/identity.ts';
+import type { Clock } from '../../../../messaging/ports.ts';
+import type { Pod } from '../../../../schemas/pod/kind.ts';
+import { cloudEvent } from '../../../kernel/events/facts.ts';
+import type { Wire } from './wire.ts';
+
+interface FactData {
+  readonly state: string;
+  readonly [more: string]: unknown;
+}
+
+/** `data` holds the `state`, and whatever else the fact tells. */
+export type Announce = (pod: Pod, fact: string, data: FactData) => void;
+
+export interface AnnouncerOptions {
+  readonly wire: Wire;
+  readonly clock: Clock;
+  readonly cluster: string;
+  readonly node: string;
+  /** Tells this life of the agent from others, so that no two facts have one id. */
+  readonly incarnation: string;
+}
+
+export function announcer({ wire, clock, cluster, node, incarnation }: AnnouncerOptions): Announce {
+  const source = `troupe/${cluster}/${node}`;
+  let count = 0;
+  return (pod, fact, data) => {
+    const { name, namespace = 'default', uid = '' } = pod.metadata;
+    const id = { plural: 'pods', namespace, name };
+    count += 1;
+    const event = cloudEvent({
+      id: `${keyOf(id)}/${incarnation}-${count}/${fact}`,
+      source,
+      kind: 'pod',
+      fact,
+      subject: keyOf(id),
+      at: clock.now(),
+      data: { uid, revision: 0, ...data },
+    });
+    wire.announce(id, fact, event);
+  };
+}

@@ -1,0 +1,28 @@
+// The bucket of Kubernetes Events as an agent reaches it: through the door, since a node may not write to the store
+// itself. Hosts let it write its own Events.
+import { decode } from '../../../../messaging/envelope.ts';
+import { idOfKey } from '../../../../messaging/identity.ts';
+import type { Bucket } from '../../../../messaging/ports.ts';
+import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
+import type { KubeObject } from '../../../../schemas/object.ts';
+import type { Wire } from './wire.ts';
+
+export function eventsAtDoor(wire: Pick<Wire, 'ask'>): Pick<Bucket, 'put' | 'update'> {
+  const write = async (verb: 'create' | 'apply', key: string, value: Uint8Array) => {
+    const { object } = decode(value) as { object: KubeObject };
+    const stored = (await wire.ask(verb, idOfKey(key), object)) as KubeObject;
+    return Number(stored.metadata.resourceVersion);
+  };
+  return {
+    put: (key, value) => write('apply', key, value),
+    /** Only where there is none: hosts compare for nobody else. */
+    async update(key, value, expected) {
+      try {
+        return await write(expected === 0 ? 'create' : 'apply', key, value);
+      } catch (error) {
+        if (hasCode(error, 'ALREADY_EXISTS')) throw new TroupeError('STALE_REVISION', error.message);
+        throw error;
+      }
+    },
+  };
+}

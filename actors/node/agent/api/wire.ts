@@ -1,0 +1,95 @@
+// How an agent speaks to actors and to the API: request, reply, error as a typed error, all of it below the node's own
+// prefix, which proves who speaks. What fails is not tried again here.
+
+import { CLIENT_LIMITS } from '../../../../messaging/client/limits.ts';
+import { question } from '../../../../messaging/client/question.ts';
+import { answerOf, encode, HEADER } from '../../../../messaging/envelope.ts';
+import { type ActorId, shardOf } from '../../../../messaging/identity.ts';
+import type { World } from '../../../../messaging/ports.ts';
+import { type Subjects, subjectsOf } from '../../../../messaging/subjects.ts';
+import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
+import type { TokenRequest, TokenRequestSpec } from '../../../../schemas/service-account.ts';
+import type { AgentLimits } from '../limits.ts';
+
+export class Wire {
+  readonly subjects: Subjects;
+  /** Of this machine among those that have been the node; undefined while it is not. */
+  epoch: number | undefined;
+  /** Another machine is the node by now. */
+  onTaken: () => void = () => {};
+  /** Observes each event for an actor, and returns its traceparent. */
+  onSend: (event: object) => string | undefined = () => undefined;
+  private readonly world: World;
+  private readonly node: string;
+  private readonly shards: number;
+  private readonly limits: AgentLimits;
+
+  constructor(options: { world: World; cluster: string; node: string; shards: number; limits: AgentLimits }) {
+    this.subjects = subjectsOf(options.cluster);
+    this.world = options.world;
+    this.node = options.node;
+    this.shards = options.shards;
+    this.limits = options.limits;
+  }
+
+  /** Tells an actor's mailbox; resolves to its answer. */
+  tell(id: ActorId, event: object): Promise<unknown> {
+    const subject = this.subjects.fromNode(this.node).mail(shardOf(id, this.shards), id);
+    const traceparent = this.onSend(event);
+    return this.request(subject, event, traceparent ? { [HEADER.traceparent]: traceparent } : undefined);
+  }
+
+  /** Asks the public API: one host and then another, since the first may stand still. */
+  ask(verb: string, id: ActorId, body?: object, options?: object): Promise<unknown> {
+    const more: Record<string, string> = options ? { [HEADER.options]: JSON.stringify(options) } : {};
+    const isRead = verb === 'get' || verb === 'list' || verb === 'token';
+    const { readAgainMs, writeAgainMs } = CLIENT_LIMITS;
+    const subject = this.subjects.fromNode(this.node).api(verb, id);
+    return this.request(subject, body, more, isRead ? readAgainMs : writeAgainMs);
+  }
+
+  readonly requestToken = (account: ActorId, spec: TokenRequestSpec): Promise<TokenRequest> =>
+    this.ask('token', account, { spec }) as Promise<TokenRequest>;
+
+  /** Requests the NetworkPolicy rules for this node's pods from any host. */
+  policies(): Promise<unknown> {
+    return this.request(this.subjects.fromNode(this.node).policies, undefined, {}, CLIENT_LIMITS.readAgainMs);
+  }
+
+  /** News of a pod, for hosts to pass on. */
+  announce(id: ActorId, fact: string, body: object): void {
+    this.publish(this.subjects.fromNode(this.node).fact(id, fact), body);
+  }
+
+  /** Publishes when there is a connection; nothing is kept for later. */
+  publish(subject: string, body: object): void {
+    if (this.world.bus.status === 'connected') this.world.bus.publish(subject, encode(body));
+  }
+
+  private async request(
+    subject: string,
+    body: object | undefined,
+    more: Record<string, string> = {},
+    againMs = this.limits.requestMs,
+  ): Promise<unknown> {
+    const { bus, clock, random } = this.world;
+    const headers: Record<string, string> = {
+      [HEADER.id]: random.uuid(),
+      [HEADER.from]: `node/${this.node}`,
+      ...more,
+    };
+    if (this.epoch !== undefined) headers[HEADER.epoch] = String(this.epoch);
+    const data = body === undefined ? new Uint8Array(0) : encode(body);
+    const send = (timeoutMs: number) => bus.request(subject, data, { timeoutMs, headers });
+    const message = await question(send, { clock, timeoutMs: this.limits.requestMs, againMs });
+    if (message.headers[HEADER.serviceErrorCode] === '503' && message.data.length === 0) {
+      throw new TroupeError('UNAVAILABLE', `${subject}: no responders`);
+    }
+    try {
+      return answerOf(message);
+    } catch (error) {
+      if (hasCode(error, 'NAME_TAKEN')) this.onTaken();
+      throw error;
+    }
+  }
+}

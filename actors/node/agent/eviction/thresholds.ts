@@ -1,0 +1,97 @@
+// When a machine has too little left of something, by kubelet's signals and default thresholds, and which condition of
+// the node says so. Pure.
+import { bytesOf, formatBytes, parseQuantity } from '../../../../schemas/quantity.ts';
+import type { Level, Levels, Signal } from '../../ports/machine.ts';
+
+/** Below it the signal is met: an amount, or a percentage of the capacity. */
+export interface Threshold {
+  readonly signal: Signal;
+  readonly amount?: number;
+  readonly percent?: number;
+}
+
+const MEBIBYTE = 2 ** 20;
+
+/** kubelet's evictionHard. Memory comes first: it is the quickest to be gone. */
+export const THRESHOLDS: readonly Threshold[] = [
+  { signal: 'memory.available', amount: 100 * MEBIBYTE },
+  { signal: 'nodefs.available', percent: 10 },
+  { signal: 'nodefs.inodesFree', percent: 5 },
+  { signal: 'imagefs.available', percent: 15 },
+  { signal: 'imagefs.inodesFree', percent: 5 },
+];
+
+export type Pressure = 'MemoryPressure' | 'DiskPressure' | 'PIDPressure';
+
+interface SignalFacts {
+  readonly pressure: Pressure;
+  /** What kubelet calls that which is short. */
+  readonly resource: string;
+}
+
+const SIGNALS: Readonly<Record<Signal, SignalFacts>> = {
+  'memory.available': { pressure: 'MemoryPressure', resource: 'memory' },
+  'nodefs.available': { pressure: 'DiskPressure', resource: 'ephemeral-storage' },
+  'nodefs.inodesFree': { pressure: 'DiskPressure', resource: 'inodes' },
+  'imagefs.available': { pressure: 'DiskPressure', resource: 'ephemeral-storage' },
+  'imagefs.inodesFree': { pressure: 'DiskPressure', resource: 'inodes' },
+  'pid.available': { pressure: 'PIDPressure', resource: 'pids' },
+};
+
+/** A threshold that is met. */
+export interface Shortage extends SignalFacts {
+  readonly signal: Signal;
+  readonly threshold: number;
+  readonly available: number;
+}
+
+export function shortagesOf(levels: Levels, thresholds: readonly Threshold[]): Shortage[] {
+  return thresholds.flatMap((threshold) => {
+    const level = levels[threshold.signal];
+    if (!level) return [];
+    const least = leastOf(threshold, level);
+    const { signal } = threshold;
+    return level.available < least
+      ? [{ ...SIGNALS[signal], signal, threshold: least, available: level.available }]
+      : [];
+  });
+}
+
+function leastOf({ amount, percent = 0 }: Threshold, { capacity }: Pick<Level, 'capacity'>): number {
+  return amount ?? Math.floor((capacity * percent) / 100);
+}
+
+/** What of a capacity must not be promised, since pods would be evicted before they have it all. */
+export function keptFree(signal: Signal, capacity: number, thresholds: readonly Threshold[]): number {
+  const threshold = thresholds.find((one) => one.signal === signal);
+  return threshold ? Math.min(capacity, leastOf(threshold, { capacity })) : 0;
+}
+
+/** `100Mi`, or a plain number for what is counted. */
+export function quantityOf(resource: string, amount: number): string {
+  return resource === 'inodes' || resource === 'pids' ? String(amount) : formatBytes(amount);
+}
+
+/**
+ * Reads `memory.available<100Mi,nodefs.available<10%`. Signals that are not named keep kubelet's defaults. Throws a
+ * sentence about what cannot be read.
+ */
+export function thresholdsOf(text: string): readonly Threshold[] {
+  const given = text.split(',').map((part) => thresholdOf(part.trim()));
+  const named = new Set(given.map(({ signal }) => signal));
+  if (named.size < given.length) throw new Error(`${JSON.stringify(text)} lists an eviction signal twice`);
+  return [...given, ...THRESHOLDS.filter(({ signal }) => !named.has(signal))];
+}
+
+function thresholdOf(text: string): Threshold {
+  const [signal = '', value = '', ...more] = text.split('<');
+  if (!Object.hasOwn(SIGNALS, signal) || more.length > 0) {
+    throw new Error(`${JSON.stringify(text)} is not a threshold such as memory.available<100Mi`);
+  }
+  const percent = /^(\d{1,2}(\.\d+)?|100)%$/.exec(value)?.[1];
+  if (percent !== undefined) return { signal: signal as Signal, percent: Number(percent) };
+  if (!parseQuantity(value).ok || bytesOf(value) < 0) {
+    throw new Error(`${JSON.stringify(value)} is neither a quantity nor a percentage`);
+  }
+  return { signal: signal as Signal, amount: bytesOf(value) };
+}

@@ -1,0 +1,73 @@
+// Answers of other servers, for as long as they may be remembered; the least recently asked for leave when it is full.
+import type { Clock } from '../../../../../messaging/ports.ts';
+import { age, lifetimeOf } from '../../../drivers/dns/bytes.ts';
+
+export interface CacheLimits {
+  readonly entries: number;
+  readonly bytes: number;
+  readonly longestSeconds: number;
+  readonly longestDenialSeconds: number;
+}
+
+interface Entry {
+  readonly message: Uint8Array;
+  readonly storedMs: number;
+  readonly untilMs: number;
+}
+
+export class AnswerCache {
+  private readonly clock: Clock;
+  private readonly limits: CacheLimits;
+  /** The one that was asked for last is last. */
+  private readonly entries = new Map<string, Entry>();
+  private bytes = 0;
+
+  constructor(clock: Clock, limits: CacheLimits) {
+    this.clock = clock;
+    this.limits = limits;
+  }
+
+  get size(): number {
+    return this.entries.size;
+  }
+
+  /** A copy, with the time taken off that it has been here. */
+  get(key: string): Uint8Array | undefined {
+    const entry = this.entries.get(key);
+    if (!entry) return undefined;
+    this.drop(key);
+    const now = this.clock.monotonic();
+    if (now >= entry.untilMs) return undefined;
+    this.put(key, entry);
+    const message = entry.message.slice();
+    age(message, Math.floor((now - entry.storedMs) / 1_000));
+    return message;
+  }
+
+  set(key: string, message: Uint8Array): void {
+    const { longestSeconds, longestDenialSeconds, entries, bytes } = this.limits;
+    const lifetime = lifetimeOf(message);
+    if (!lifetime) return;
+    const seconds = Math.min(lifetime.seconds, lifetime.isDenial ? longestDenialSeconds : longestSeconds);
+    if (seconds <= 0) return;
+    this.drop(key);
+    const storedMs = this.clock.monotonic();
+    this.put(key, { message: message.slice(), storedMs, untilMs: storedMs + seconds * 1_000 });
+    for (const oldest of this.entries.keys()) {
+      if (this.entries.size <= entries && this.bytes <= bytes) return;
+      this.drop(oldest);
+    }
+  }
+
+  private put(key: string, entry: Entry): void {
+    this.entries.set(key, entry);
+    this.bytes += entry.message.length;
+  }
+
+  private drop(key: string): void {
+    const entry = this.entries.get(key);
+    if (!entry) return;
+    this.entries.delete(key);
+    this.bytes -= entry.message.length;
+  }
+}

@@ -1,0 +1,107 @@
+// The name server of a node: puts zone, forwarder and sockets together and keeps it listening at the first address of
+// the node's range of pod addresses, which the node and its pods reach and no other machine's pods ask. When it cannot
+// listen it says so and tries again; pods are told its address all the same.
+import type { Random } from '../../../../../messaging/ports.ts';
+import { backOff } from '../../../../kernel/limits.ts';
+import { DNS_LIMITS, type DnsLimits } from '../../../drivers/dns/limits.ts';
+import type { NameListener, NameSockets } from '../../../ports/dns-sockets.ts';
+import { type NodeScope, nodeReference } from '../../scope.ts';
+import { NameDesk } from './desk.ts';
+import { Forwarder } from './forward.ts';
+import { Zone } from './zone.ts';
+
+type Surroundings = Pick<NodeScope, 'node' | 'services' | 'resolver' | 'clock' | 'trace' | 'note' | 'signal'>;
+
+export class NameServer {
+  private readonly scope: Surroundings;
+  private readonly sockets: NameSockets;
+  private readonly limits: DnsLimits;
+  private readonly zone: Zone;
+  private readonly desk: NameDesk;
+  private address: string | undefined;
+  private listener: NameListener | undefined;
+  private told = '';
+
+  constructor(scope: Surroundings, random: Random, sockets: NameSockets, limits: DnsLimits = DNS_LIMITS) {
+    const { services: view, resolver, clock, trace } = scope;
+    this.scope = scope;
+    this.sockets = sockets;
+    this.limits = limits;
+    const { clusterDomain: domain } = resolver;
+    this.zone = new Zone({ view, domain, address: () => this.address });
+    const servers = () => resolver.machine().servers;
+    const shared = { clock, sockets, limits, servers, own: () => this.servers };
+    const forwarder = new Forwarder({ ...shared, random: random.fork('names') });
+    this.desk = new NameDesk({ zone: this.zone, forwarder, trace });
+  }
+
+  /** What pods are told; none before the node has a range of addresses. */
+  get servers(): readonly string[] {
+    return this.address === undefined ? [] : [this.address];
+  }
+
+  /** Listens at this address and no other from now on. Resolves when it does, or when it has failed once. */
+  async open(address: string): Promise<void> {
+    if (this.address === address) return;
+    this.address = address;
+    await this.listener?.close();
+    this.listener = undefined;
+    if (!(await this.listen(address))) void this.keepTrying(address);
+  }
+
+  /** Resolves when the place is free. */
+  async stop(): Promise<void> {
+    this.address = undefined;
+    this.zone.stop();
+    await this.listener?.close();
+    this.listener = undefined;
+  }
+
+  private async keepTrying(address: string): Promise<void> {
+    const { clock, signal } = this.scope;
+    const { listenFirstMs, listenMostMs } = this.limits;
+    for (let attempt = 0; this.isWanted(address); attempt += 1) {
+      await clock.sleep(backOff(attempt, listenFirstMs, listenMostMs), signal);
+      if (this.isWanted(address) && (await this.listen(address))) return;
+    }
+  }
+
+  private isWanted(address: string): boolean {
+    return this.address === address && !this.scope.signal.aborted;
+  }
+
+  private async listen(address: string): Promise<boolean> {
+    const { sockets } = this;
+    const { trace } = this.scope;
+    try {
+      const place = { address, port: this.limits.port };
+      const listener = await sockets.listen(
+        place,
+        (bytes, way) => this.desk.answer(bytes, way),
+        (why) => this.lost(address, why),
+      );
+      if (!this.isWanted(address)) await listener.close();
+      else this.listener = listener;
+      this.told = '';
+      trace.log('debug', 'serving cluster DNS', { address });
+      return true;
+    } catch (error) {
+      this.tell((error as Error).message);
+      return false;
+    }
+  }
+
+  private lost(address: string, why: string): void {
+    this.tell(why);
+    void this.keepTrying(address);
+  }
+
+  private tell(why: string): void {
+    const { node, note, trace } = this.scope;
+    const message = `Cannot serve cluster DNS: ${why}`;
+    if (this.told === message) return;
+    this.told = message;
+    note(nodeReference(node), { type: 'Warning', reason: 'NameServerFailed', message });
+    trace.log('warn', message, { node });
+  }
+}

@@ -1,0 +1,235 @@
+// The cluster's names, by the Kubernetes DNS specification 1.1.0: answers what is asked of the cluster's domain and of
+// addresses in it. It follows Services as the node knows them; a change of one costs that one. Pure otherwise.
+
+import {
+  type Answer,
+  type Authority,
+  type Question,
+  RCODE,
+  type Record,
+  type Target,
+  TTL_SECONDS,
+} from '../../../drivers/dns/records.ts';
+import type { ServiceView } from '../../../ports/services.ts';
+import { namesOf, type ServiceNames } from './service-names.ts';
+
+const SPECIFICATION = '1.1.0';
+const REVERSE = '.arpa';
+/** Aliases of aliases that are followed. */
+const MOST_ALIASES = 8;
+
+export interface ZoneOptions {
+  readonly view: ServiceView;
+  /** `cluster.local`. */
+  readonly domain: string;
+  /** Of the name server itself; undefined while it has none. */
+  readonly address: () => string | undefined;
+}
+
+export interface ZoneAnswer extends Answer {
+  /** The name outside the cluster at which its aliases end. */
+  readonly outside?: string;
+}
+
+/** What there is of one name, by kind. */
+interface Content {
+  readonly A?: readonly string[];
+  readonly AAAA?: readonly string[];
+  readonly CNAME?: readonly string[];
+  readonly NS?: readonly string[];
+  readonly PTR?: readonly string[];
+  readonly SOA?: readonly Authority[];
+  readonly SRV?: readonly Target[];
+  readonly TXT?: readonly (readonly string[])[];
+}
+
+/** A name that only others stand below. */
+const BARE: Content = {};
+
+export class Zone {
+  private readonly options: ZoneOptions;
+  /** By namespace, then by name. */
+  private readonly services = new Map<string, Map<string, ServiceNames>>();
+  /** Names by the name of their address, such as `10.0.96.10.in-addr.arpa`. */
+  private readonly reverse = new Map<string, Map<string, readonly string[]>>();
+  private serial = 1;
+  private turn = 0;
+  private readonly stopListening: () => void;
+
+  constructor(options: ZoneOptions) {
+    this.options = options;
+    const { view } = options;
+    this.stopListening = view.onChange((key) => this.take(key));
+    for (const key of view.keys()) this.take(key);
+  }
+
+  stop(): void {
+    this.stopListening();
+  }
+
+  /** Undefined for a name that is none of the cluster's. */
+  answer(question: Question): ZoneAnswer | undefined {
+    const { domain } = this.options;
+    const name = question.name.toLowerCase();
+    if (name.endsWith(REVERSE)) return this.pointers(question, name);
+    if (name !== domain && !name.endsWith(`.${domain}`)) return undefined;
+    // That there is no such name cannot be said yet.
+    return this.options.view.isKnown ? this.found(question) : { rcode: RCODE.SERVFAIL };
+  }
+
+  private take(key: string): void {
+    const { view } = this.options;
+    const [namespace = '', service = ''] = key.split('/');
+    const before = this.services.get(namespace)?.get(service);
+    const now = namesOf(view.service(key), view.slices(key));
+    for (const address of before?.reverse.keys() ?? []) {
+      const pointer = pointerOf(address);
+      const names = this.reverse.get(pointer);
+      names?.delete(key);
+      if (names?.size === 0) this.reverse.delete(pointer);
+    }
+    const mine = this.services.get(namespace) ?? new Map<string, ServiceNames>();
+    if (now) this.services.set(namespace, mine.set(service, now));
+    else if (mine.delete(service) && mine.size === 0) this.services.delete(namespace);
+    for (const [address, hosts] of now?.reverse ?? []) {
+      const pointer = pointerOf(address);
+      const names = this.reverse.get(pointer) ?? new Map<string, readonly string[]>();
+      const full = hosts.map((host) => this.nameOf(namespace, service, host));
+      this.reverse.set(pointer, names.set(key, full));
+    }
+    this.serial = (this.serial + 1) >>> 0;
+  }
+
+  private nameOf(namespace: string, service: string, host = ''): string {
+    return `${host && `${host}.`}${service}.${namespace}.svc.${this.options.domain}`;
+  }
+
+  private found(question: Question): ZoneAnswer {
+    const { domain } = this.options;
+    const answers: Record[] = [];
+    const additionals: Record[] = [];
+    let { name } = question;
+    for (let aliases = 0; aliases <= MOST_ALIASES; aliases += 1) {
+      const content = this.contentOf(name.toLowerCase().slice(0, -domain.length - 1));
+      const alias = content?.CNAME?.[0];
+      if (alias === undefined || question.type === 'CNAME') {
+        const here = content ? this.recordsOf(name, question.type, content) : [];
+        answers.push(...here);
+        for (const one of here)
+          if (one.type === 'SRV') additionals.push(...this.addressesOf(one.data.target));
+        const rcode = content ? RCODE.NOERROR : RCODE.NXDOMAIN;
+        const authorities = here.length === 0 ? [this.authority(domain)] : [];
+        return { rcode, isOurs: true, answers, authorities, additionals };
+      }
+      answers.push({ name, type: 'CNAME', data: alias });
+      name = alias;
+      const lower = name.toLowerCase();
+      if (lower !== domain && !lower.endsWith(`.${domain}`)) {
+        return { rcode: RCODE.NOERROR, isOurs: true, answers, outside: name };
+      }
+    }
+    return { rcode: RCODE.SERVFAIL };
+  }
+
+  private recordsOf(name: string, type: string, content: Content): Record[] {
+    const known = content[type as keyof Content] ?? [];
+    const records = known.map((data) => ({ name, type, data }) as Record);
+    // Who takes the first of several takes another one each time.
+    this.turn = (this.turn + 1) >>> 0;
+    const first = records.length > 1 ? this.turn % records.length : 0;
+    return [...records.slice(first), ...records.slice(0, first)];
+  }
+
+  private addressesOf(name: string): Record[] {
+    const content = this.contentOf(name.slice(0, -this.options.domain.length - 1));
+    return (['A', 'AAAA'] as const).flatMap((type) =>
+      (content?.[type] ?? []).map((data) => ({ name, type, data })),
+    );
+  }
+
+  private pointers(question: Question, name: string): ZoneAnswer | undefined {
+    const names = this.reverse.get(name);
+    if (!names) return undefined;
+    const known = [...names.values()].flat();
+    const answers = this.recordsOf(question.name, question.type, { PTR: known });
+    const authorities = answers.length === 0 ? [this.authority(name.split('.').slice(-2).join('.'))] : [];
+    return { rcode: RCODE.NOERROR, isOurs: true, answers, authorities };
+  }
+
+  /** Of a name, without the domain; undefined when there is no such name. */
+  private contentOf(name: string): Content | undefined {
+    const { domain, address } = this.options;
+    const server = `ns.dns.${domain}`;
+    if (name === '') return { SOA: [this.authority(domain).data], NS: [server] };
+    if (name === 'dns-version') return { TXT: [[SPECIFICATION]] };
+    if (name === 'dns') return BARE;
+    if (name === 'ns.dns') return { A: [address()].filter((one) => one !== undefined) };
+    const [family, namespace, ...path] = name.split('.').reverse();
+    if (family === 'pod') return podContent(namespace, path);
+    return family === 'svc' ? this.serviceContent(namespace, path) : undefined;
+  }
+
+  /** `path` from the Service downwards. */
+  private serviceContent(namespace: string | undefined, path: readonly string[]): Content | undefined {
+    if (namespace === undefined) return BARE;
+    const services = this.services.get(namespace);
+    const [service, below, deeper, ...more] = path;
+    if (service === undefined) return services && BARE;
+    const names = services?.get(service);
+    if (!names || more.length > 0) return undefined;
+    if (below === undefined) return names.external ? { CNAME: [names.external] } : byFamily(names.addresses);
+    if (!below.startsWith('_')) {
+      const addresses = deeper === undefined ? names.hosts.get(below) : undefined;
+      return addresses && byFamily(addresses);
+    }
+    const ports = names.ports.filter(({ protocol }) => below === `_${protocol}`);
+    if (ports.length === 0 || deeper === undefined) return ports.length > 0 ? BARE : undefined;
+    const targets = ports
+      .filter(({ name }) => deeper === `_${name}`)
+      .flatMap(({ port, hosts = [''] }) =>
+        hosts.map((host) => ({ port, target: this.nameOf(namespace, service, host) })),
+      );
+    if (targets.length === 0) return undefined;
+    const weight = Math.max(1, Math.floor(100 / targets.length));
+    return { SRV: targets.map((one) => ({ priority: 0, weight, ...one })) };
+  }
+
+  private authority(name: string): Extract<Record, { type: 'SOA' }> {
+    const { domain } = this.options;
+    const { serial } = this;
+    const times = { refresh: 7_200, retry: 1_800, expire: 86_400, minimum: TTL_SECONDS };
+    return {
+      name,
+      type: 'SOA',
+      data: { mname: `ns.dns.${domain}`, rname: `hostmaster.${domain}`, serial, ...times },
+    };
+  }
+}
+
+function byFamily(addresses: readonly string[]): Content {
+  const isNewer = (address: string) => address.includes(':');
+  return { A: addresses.filter((one) => !isNewer(one)), AAAA: addresses.filter(isNewer) };
+}
+
+/** `10.96.0.10` → `10.0.96.10.in-addr.arpa`; of IPv6 all 32 digits. */
+function pointerOf(address: string): string {
+  if (!address.includes(':')) return `${address.split('.').reverse().join('.')}.in-addr.arpa`;
+  const [head = [], tail = []] = address.split('::').map((part) => part.split(':').filter(Boolean));
+  const missing = Math.max(0, 8 - head.length - tail.length);
+  const groups = [...head, ...Array<string>(missing).fill('0'), ...tail];
+  const digits = groups.map((group) => group.toLowerCase().padStart(4, '0')).join('');
+  return `${[...digits].reverse().join('.')}.ip6.arpa`;
+}
+
+/** Any address has a name, whether there is such a pod or not: CoreDNS' `pods insecure`. */
+function podContent(
+  namespace: string | undefined,
+  [dashed, ...more]: readonly string[],
+): Content | undefined {
+  if (namespace === undefined || dashed === undefined) return BARE;
+  const numbers = /^(\d{1,3})-(\d{1,3})-(\d{1,3})-(\d{1,3})$/.exec(dashed)?.slice(1);
+  if (more.length > 0 || !numbers?.every((part) => Number(part) < 256 && String(Number(part)) === part)) {
+    return undefined;
+  }
+  return { A: [numbers.join('.')] };
+}

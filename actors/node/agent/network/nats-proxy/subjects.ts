@@ -1,0 +1,126 @@
+// Services as NATS subjects: each pod of this node that takes connections of a Service which asks for it is a member of
+// a micro service, so that a request goes straight to the node of a pod that is ready, and `nats micro` shows each of
+// them. What is under way when a pod stops taking connections is answered still.
+import { asTroupeError, HEADER, respondError } from '../../../../../messaging/envelope.ts';
+import type { Message, Subscription, World } from '../../../../../messaging/ports.ts';
+import { serveOver } from '../../../../../messaging/service.ts';
+import type { Subjects } from '../../../../../messaging/subjects.ts';
+import { TroupeError } from '../../../../../schemas/errors.ts';
+import { VERSION } from '../../../../../schemas/version.ts';
+import type { PodRequests } from '../../../ports/pod-requests.ts';
+import type { ServiceView } from '../../../ports/services.ts';
+import type { AgentLimits } from '../../limits.ts';
+import { answerHeaders, MOST_HEADER_BYTES, messageOf, requestOf } from './http.ts';
+import { type Served, servedOn } from './served.ts';
+
+export interface ServiceSubjectsOptions {
+  readonly world: Pick<World, 'bus' | 'clock' | 'random' | 'trace'>;
+  readonly subjects: Subjects;
+  readonly node: string;
+  readonly services: ServiceView;
+  readonly requests: PodRequests;
+  /** Of a pod that this agent has, its address. Anybody may write slices: nothing else is asked for them. */
+  readonly addressOf: (uid: string) => string | undefined;
+  readonly limits: Pick<AgentLimits, 'subjectMs' | 'subjectRequests'>;
+}
+
+export class ServiceSubjects {
+  private readonly options: ServiceSubjectsOptions;
+  /** By Service, then by pod and place. */
+  private readonly open = new Map<string, Map<string, Subscription>>();
+  private stopListening: () => void = () => {};
+  private underWay = 0;
+
+  constructor(options: ServiceSubjectsOptions) {
+    this.options = options;
+  }
+
+  start(): void {
+    const { services } = this.options;
+    this.stopListening = services.onChange((key) => this.look(key));
+    for (const key of [...services.keys()]) this.look(key);
+  }
+
+  stop(): void {
+    this.stopListening();
+    for (const members of this.open.values()) for (const member of members.values()) void member.drain();
+    this.open.clear();
+  }
+
+  private look(key: string): void {
+    const { services, node } = this.options;
+    const wanted = new Map(
+      servedOn(node, services.service(key), services.slices(key)).map((one) => [JSON.stringify(one), one]),
+    );
+    const members = this.open.get(key) ?? new Map<string, Subscription>();
+    for (const [name, member] of members) {
+      if (wanted.has(name)) continue;
+      members.delete(name);
+      void member.drain();
+    }
+    for (const [name, one] of wanted) if (!members.has(name)) members.set(name, this.serve(key, one));
+    if (members.size > 0) this.open.set(key, members);
+    else this.open.delete(key);
+  }
+
+  private serve(key: string, served: Served): Subscription {
+    const { world, subjects, node } = this.options;
+    const [namespace = '', name = ''] = key.split('/');
+    const root = subjects.service(namespace, name);
+    const description = {
+      name: `svc_${namespace}_${name}`,
+      version: VERSION,
+      description: `The Service ${key} over ${served.way.toUpperCase()}, as pod ${served.pod} on node ${node}`,
+      metadata: { service: key, pod: served.pod, node },
+      endpoints: [
+        { name: 'root', subject: root },
+        { name: 'path', subject: `${root}.>` },
+      ],
+    };
+    return serveOver(world.bus, world, description, (message) => void this.answer(message, root, served));
+  }
+
+  private async answer(message: Message, root: string, served: Served): Promise<void> {
+    const { requests, limits, addressOf, world } = this.options;
+    const { bus, trace } = world;
+    let isCounted = false;
+    try {
+      if (this.underWay >= limits.subjectRequests) {
+        const text = `node ${this.options.node} already has ${limits.subjectRequests} requests in flight`;
+        throw new TroupeError('TOO_MANY_REQUESTS', text);
+      }
+      this.underWay += 1;
+      isCounted = true;
+      if (addressOf(served.uid) !== served.host) {
+        throw new TroupeError(
+          'UNAVAILABLE',
+          `pod "${served.pod}" is not running on this node at ${served.host}`,
+        );
+      }
+      const mostBytes = bus.maxPayloadBytes - MOST_HEADER_BYTES - 1_024;
+      const place = { host: served.host, port: served.port, timeoutMs: this.timeoutOf(message), mostBytes };
+      if (served.way === 'nats') {
+        const { body, headers } = await requests.ask({ ...messageOf(message, root), ...place });
+        message.respond(body, headers);
+        return;
+      }
+      const answer = await requests.request({ ...requestOf(message, root), ...place });
+      message.respond(answer.body, answerHeaders(answer));
+    } catch (error) {
+      try {
+        respondError(message, asTroupeError(error));
+      } catch (cause) {
+        trace.log('warn', 'failed to reply to a Service request', { error: String(cause) });
+      }
+    } finally {
+      if (isCounted) this.underWay -= 1;
+    }
+  }
+
+  /** As long as the sender waits, if it says so, and no longer than the bound. */
+  private timeoutOf({ headers }: Message): number {
+    const { subjectMs } = this.options.limits;
+    const said = Number(headers[HEADER.timeout]);
+    return Number.isFinite(said) && said >= 1 ? Math.min(said, subjectMs) : subjectMs;
+  }
+}

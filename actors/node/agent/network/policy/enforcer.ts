@@ -1,0 +1,192 @@
+// Enforces NetworkPolicies on one node. Hosts resolve them per pod uid; the node adds the pods' addresses, which it
+// knows first, and creates no container of an isolated pod before the rules are in the kernel. The last answer is kept
+// on disk, so pods that restart while the cluster is unreachable stay isolated.
+import { decode, encode } from '../../../../../messaging/envelope.ts';
+import type { Bus } from '../../../../../messaging/ports.ts';
+import { hasCode } from '../../../../../schemas/errors.ts';
+import { decodeOrThrow } from '../../../../../schemas/or-throw.ts';
+import { sameJson } from '../../../../../schemas/same-json.ts';
+import { type Isolation, NodePolicies } from '../../../../service/network-policy/protocol.ts';
+import type { Firewall, FirewallRules } from '../../../ports/firewall.ts';
+import { Delivery } from '../../api/delivery.ts';
+import type { Wire } from '../../api/wire.ts';
+import type { Roster } from '../../pod/roster.ts';
+import type { PodWorker } from '../../pod/worker.ts';
+import type { NodeScope } from '../../scope.ts';
+import { coalesce } from './coalesce.ts';
+
+const CACHE_FILE = 'network-policies.json';
+/** For a pod that the hosts did not list in a namespace with policies: it is new, or was deleted by force. */
+const DENY_ALL: Isolation = { ingress: [], egress: [] };
+
+export interface EnforcerOptions {
+  readonly scope: NodeScope;
+  readonly wire: Wire;
+  readonly bus: Bus;
+  readonly roster: Roster;
+  readonly firewall: Firewall;
+  /** Why policies are not enforced; undefined when they are again. */
+  readonly onTrouble: (trouble: string | undefined) => void;
+}
+
+export class PolicyEnforcer {
+  private readonly options: EnforcerOptions;
+  private readonly fetch = coalesce(() => this.fetchOnce());
+  private readonly apply = coalesce(() => this.applyOnce());
+  private readonly updates: Delivery;
+  private readonly warned = new WeakSet<PodWorker>();
+  private starting: Promise<void> | undefined;
+  /** Undefined until the cache or a host has given them. The rules of the previous agent stay until then. */
+  private policies: NodePolicies | undefined;
+  private saved: NodePolicies | undefined;
+  private applied: FirewallRules | undefined;
+  private isCheckDue = false;
+  private fetchTrouble: string | undefined;
+  private applyTrouble: string | undefined;
+  private reported: string | undefined;
+
+  constructor(options: EnforcerOptions) {
+    const { clock, limits } = options.scope;
+    this.options = options;
+    this.updates = new Delivery({ clock, limits, send: () => this.fetch().then(this.apply) });
+  }
+
+  /** `adopted` resolves when the roster has all pods that were already running. */
+  start(adopted: Promise<void>): void {
+    this.starting = Promise.all([adopted, this.load()]).then(() => {
+      this.starting = undefined;
+      void this.follow();
+    });
+    // The agent reports a failed adoption.
+    this.starting.catch(() => {});
+  }
+
+  /** Resolves when the pod's rules are in place. Undefined if no policy can concern it. */
+  protect(worker: PodWorker): Promise<void> | undefined {
+    if (this.starting) return this.starting.then(() => this.protect(worker));
+    if (worker.pod.spec?.hostNetwork) return undefined;
+    const isStale = (worker.kept.policyRevision ?? 0) > (this.policies?.revision ?? 0);
+    if (!isStale && !this.isolationOf(worker)) return undefined;
+    return (isStale ? this.fetch() : Promise.resolve())
+      .then(() => this.isolationOf(worker) && this.apply())
+      .catch((cause: Error) => {
+        throw new Error(`cannot apply the pod's NetworkPolicies: ${cause.message}`, { cause });
+      });
+  }
+
+  private async follow(): Promise<void> {
+    const { scope, bus, wire } = this.options;
+    const { clock, limits, signal, node } = scope;
+    if (signal.aborted) return;
+    const update = () => {
+      this.updates.changed(0);
+      this.updates.hurry();
+    };
+    const notifications = bus.subscribe(wire.subjects.policiesChanged(node), update);
+    const offStatus = bus.onStatus((status) => status === 'connected' && update());
+    while (!signal.aborted) {
+      update();
+      this.isCheckDue = true;
+      // Independent of the hosts. A failure shows in the node's condition.
+      await this.apply().catch(() => {});
+      await clock.sleep(limits.packetsLookMs, signal);
+    }
+    offStatus();
+    notifications.unsubscribe();
+    this.updates.stop();
+  }
+
+  private async load(): Promise<void> {
+    const { files, trace } = this.options.scope;
+    try {
+      const content = await files.read(CACHE_FILE);
+      if (content) this.policies = decodeOrThrow(NodePolicies, decode(content), 'the NetworkPolicy cache');
+    } catch (error) {
+      trace.log('warn', 'failed to read the NetworkPolicy cache', { error: String(error) });
+    }
+  }
+
+  private async fetchOnce(): Promise<void> {
+    const { scope, wire } = this.options;
+    const answer = await wire.policies().catch((error: Error) => {
+      const { message } = error;
+      // An unreachable cluster is normal. Any other failure, such as an answer that is too large, will repeat.
+      this.fetchTrouble = hasCode(error, 'UNAVAILABLE', 'TIMEOUT')
+        ? undefined
+        : `cannot update the rules: ${message}`;
+      this.updateCondition();
+      throw error;
+    });
+    this.fetchTrouble = undefined;
+    this.updateCondition();
+    const policies = decodeOrThrow(NodePolicies, answer, "a node's NetworkPolicies");
+    this.policies = policies;
+    if (scope.signal.aborted || sameJson({ ...this.saved, revision: policies.revision }, policies)) return;
+    try {
+      await scope.files.write(CACHE_FILE, encode(policies));
+      this.saved = policies;
+    } catch (error) {
+      scope.trace.log('warn', 'failed to save the NetworkPolicy cache', { error: String(error) });
+    }
+  }
+
+  private isolationOf({ pod, uid }: PodWorker): Isolation | undefined {
+    if (pod.spec?.hostNetwork || !this.policies?.namespaces.includes(pod.metadata.namespace!))
+      return undefined;
+    const isolation = this.policies.pods[uid] ?? DENY_ALL;
+    return isolation.ingress || isolation.egress ? isolation : undefined;
+  }
+
+  private async applyOnce(): Promise<void> {
+    const { scope, firewall, roster } = this.options;
+    if (this.isCheckDue) {
+      this.isCheckDue = false;
+      if (!(await firewall.isIntact())) this.applied = undefined;
+    }
+    if (!this.policies || scope.signal.aborted) return;
+    const isolated = [...addressHolders(roster)].filter(([, worker]) => this.isolationOf(worker));
+    const pods = isolated.map(([ip, worker]) => ({ ip, ...this.isolationOf(worker) }));
+    const rules = { pods, addressSets: this.policies.addressSets };
+    if (sameJson(rules, this.applied)) return;
+    const workers = isolated.map(([, worker]) => worker);
+    this.applied = undefined;
+    try {
+      this.report(await firewall.apply(rules), workers);
+      this.applied = rules;
+    } catch (error) {
+      this.report((error as Error).message, workers);
+      throw error;
+    }
+  }
+
+  private updateCondition(): void {
+    const trouble = this.applyTrouble ?? this.fetchTrouble;
+    if (trouble !== this.reported) this.options.onTrouble(trouble);
+    this.reported = trouble;
+  }
+
+  private report(trouble: string | undefined, workers: readonly PodWorker[]): void {
+    const { scope } = this.options;
+    this.applyTrouble = trouble;
+    this.updateCondition();
+    if (trouble === undefined) return;
+    for (const worker of workers.filter((one) => !this.warned.has(one))) {
+      this.warned.add(worker);
+      worker.note(
+        'Warning',
+        'NetworkPolicyNotEnforced',
+        `Node ${scope.node} cannot enforce NetworkPolicies: ${trouble}`,
+      );
+    }
+  }
+}
+
+/** The pod that has each address. An address that was reused belongs to the newer sandbox. */
+function addressHolders(roster: Roster): Map<string, PodWorker> {
+  const sandboxOf = ({ state }: PodWorker) => state.context.sandbox;
+  const live = [...roster.workers()].filter(
+    (worker) => sandboxOf(worker)?.ips[0] && !worker.isGone && worker.state.value !== 'ended',
+  );
+  live.sort((a, b) => sandboxOf(a)!.createdAt - sandboxOf(b)!.createdAt);
+  return new Map(live.map((worker) => [sandboxOf(worker)!.ips[0]!, worker]));
+}

@@ -1,0 +1,144 @@
+// Has the machine answer for the addresses of load balancers that the cluster gives this node: `announcedBy` in the
+// status of their Services. A node that the cluster may have taken for lost lets go of them, since another one answers
+// by then; when it is back it first hears which are still its own. What others take off the machine is put back. It
+// decides nothing about who gets which: where the machine fails again and again, that is said, and the cluster gives
+// its addresses to another node. Whether it could answer again is then looked at now and then, without taking one.
+import type { Bus, Timer } from '../../../../../messaging/ports.ts';
+import type { Service } from '../../../../../schemas/service/kind.ts';
+import type { HeldAddresses } from '../../../drivers/network/held-addresses.ts';
+import { Delivery } from '../../api/delivery.ts';
+import type { NodeScope } from '../../scope.ts';
+import { isAddress } from './compile.ts';
+
+export interface AnnouncerOptions {
+  readonly scope: Pick<NodeScope, 'node' | 'services' | 'clock' | 'trace' | 'note' | 'limits' | 'signal'>;
+  readonly bus: Bus;
+  readonly addresses: HeldAddresses;
+  /** Why the machine cannot answer for addresses; undefined: it can. */
+  readonly onTrouble: (trouble: string | undefined) => void;
+}
+
+export class Announcer {
+  private readonly options: AnnouncerOptions;
+  private readonly delivery: Delivery;
+  private readonly closers: (() => void)[] = [];
+  /** By Service. */
+  private readonly given = new Map<string, readonly string[]>();
+  /** Undefined at first: what an earlier agent left stays until it is known what is this node's. */
+  private isMember: boolean | undefined;
+  private timer: Timer | undefined;
+  private failures = 0;
+  private trouble: string | undefined;
+  private isToCheck = false;
+
+  constructor(options: AnnouncerOptions) {
+    const { clock, limits } = options.scope;
+    this.options = options;
+    this.delivery = new Delivery({ clock, limits, send: () => this.keep() });
+  }
+
+  async start(): Promise<void> {
+    const { scope, bus } = this.options;
+    const { services, signal, clock, limits } = scope;
+    await services.known(signal);
+    if (signal.aborted) return;
+    this.closers.push(
+      services.onChange((key) => {
+        if (this.take(key)) this.follow(limits.packetsSoonMs);
+      }),
+      bus.onStatus(() => this.hear()),
+    );
+    for (const key of services.keys()) this.take(key);
+    this.hear();
+    while (!signal.aborted) {
+      await clock.sleep(limits.packetsLookMs, signal);
+      this.isToCheck = this.trouble !== undefined;
+      if (this.isMember && (this.given.size > 0 || this.isToCheck)) this.delivery.changed(0);
+    }
+  }
+
+  /** They stay: whoever stops an agent starts the next one, or removes the node. */
+  stop(): void {
+    for (const close of this.closers) close();
+    this.timer?.cancel();
+    this.delivery.stop();
+  }
+
+  /** True when other addresses are this node's now. */
+  private take(key: string): boolean {
+    const { services, node } = this.options.scope;
+    const now = addressesOf(services.service(key), node);
+    const before = this.given.get(key) ?? [];
+    if (now.join() === before.join()) return false;
+    if (now.length > 0) this.given.set(key, now);
+    else this.given.delete(key);
+    return true;
+  }
+
+  /** Cut off, or back, for long enough for it to mean something. */
+  private hear(): void {
+    const { scope, bus } = this.options;
+    const { clock, limits } = scope;
+    const isMember = bus.status === 'connected';
+    this.timer?.cancel();
+    if (isMember === this.isMember) return;
+    this.timer = clock.after(isMember ? limits.backMs : limits.awayMs, () => {
+      this.isMember = isMember;
+      this.follow(0);
+    });
+  }
+
+  /** At once also where the last attempt failed: what is another's now is to be let go of. */
+  private follow(withinMs: number): void {
+    this.delivery.changed(withinMs);
+    this.delivery.hurry();
+  }
+
+  private async keep(): Promise<void> {
+    const { addresses } = this.options;
+    if (this.isMember === undefined) return;
+    const wanted = this.isMember ? [...new Set([...this.given.values()].flat())].sort() : [];
+    try {
+      await addresses.keep(wanted);
+      if (this.trouble !== undefined && wanted.length === 0) {
+        if (!this.isToCheck) return;
+        this.isToCheck = false;
+        await addresses.check();
+      }
+    } catch (error) {
+      this.fail(error as Error);
+      throw error;
+    }
+    this.failures = 0;
+    this.tell(undefined);
+  }
+
+  private fail({ message }: Error): void {
+    const { trace, limits } = this.options.scope;
+    trace.log('warn', 'failed to announce load balancer IPs', { error: message });
+    this.failures += 1;
+    if (this.failures >= limits.addressAttempts) this.tell(message);
+  }
+
+  private tell(trouble: string | undefined): void {
+    const { scope, onTrouble } = this.options;
+    const { node, services, note, signal } = scope;
+    const before = this.trouble;
+    if (before === trouble || signal.aborted) return;
+    this.trouble = trouble;
+    onTrouble(trouble);
+    if (before !== undefined) return;
+    for (const [key, ips] of this.given) {
+      const { name, namespace = 'default', uid = '' } = services.service(key)!.metadata;
+      const message = `Node ${node} cannot announce ${ips.join(', ')}: ${trouble}`;
+      const about = { kind: 'Service', apiVersion: 'v1', namespace, name, uid };
+      note(about, { type: 'Warning', reason: 'AddressNotAnnounced', message });
+    }
+  }
+}
+
+function addressesOf(service: Service | undefined, node: string): string[] {
+  const { announcedBy, ingress = [] } = service?.status?.loadBalancer ?? {};
+  if (service?.spec?.type !== 'LoadBalancer' || announcedBy !== node) return [];
+  return ingress.map(({ ip = '' }) => ip).filter(isAddress);
+}

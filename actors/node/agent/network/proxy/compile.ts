@@ -1,0 +1,140 @@
+// What one Service asks of a node's packets: from the Service and its EndpointSlices to the routes of its ports. Pure.
+// Everything in them comes from the network: a name or an address that is none is left out, and said.
+import { networkOf } from '../../../../../schemas/ipv4-range.ts';
+import { hasAddress, hasNodePorts } from '../../../../../schemas/service/defaults.ts';
+import {
+  type Endpoint,
+  type EndpointSlice,
+  isStaying,
+} from '../../../../../schemas/service/endpoint-slice.ts';
+import type { Service } from '../../../../../schemas/service/kind.ts';
+import type { ServicePort, ServiceSpec } from '../../../../../schemas/service/spec.ts';
+import type { PortRoute, Target } from '../../../ports/proxy.ts';
+import { type Hinted, near } from './near.ts';
+
+/** A Service that bears it has a proxy of its own. */
+const OTHER_PROXY = 'service.kubernetes.io/service-proxy-name';
+const NAME = /^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$/;
+const AFFINITY_SECONDS = 10_800;
+
+export interface Compiled {
+  readonly routes: readonly PortRoute[];
+  /** What is not done, in words for the Service's user. */
+  readonly problems: readonly string[];
+}
+
+const NOTHING: Compiled = { routes: [], problems: [] };
+
+/** `zone`: that of the node, if it is known. `fallback`: the target of a port without endpoints. */
+export function routesOf(
+  service: Service,
+  slices: readonly EndpointSlice[],
+  node: string,
+  zone?: string,
+  fallback?: Target,
+): Compiled {
+  const { metadata, spec } = service;
+  const { namespace = 'default', name, labels = {} } = metadata;
+  if (!spec || !hasAddress(spec) || labels[OTHER_PROXY] !== undefined) return NOTHING;
+  if (!NAME.test(namespace) || !NAME.test(name)) return NOTHING;
+  const problems: string[] = [];
+  const ways = waysOf(service, spec);
+  const routes = (spec.ports ?? []).flatMap((port): PortRoute[] => {
+    const { protocol = 'TCP' } = port;
+    if (protocol !== 'TCP' && protocol !== 'UDP') {
+      problems.push(`spec.ports: port ${port.port}/${protocol} is not routed to any pod: not supported`);
+      return [];
+    }
+    if (!isPort(port.port)) return [];
+    const lower = protocol === 'TCP' ? ('tcp' as const) : ('udp' as const);
+    const all = endpointsOf(slices, port, protocol, node);
+    return [
+      {
+        id: `${namespace}/${name}/${lower}/${port.port}`,
+        protocol: lower,
+        port: port.port,
+        ...ways,
+        ...(hasNodePorts(spec) && isPort(port.nodePort) && { nodePort: port.nodePort }),
+        targets: fallback && all.length === 0 ? [fallback] : usable(all, (ready) => near(ready, node, zone)),
+        local: ways.isInsideLocal || ways.isOutsideLocal ? usable(all.filter(isLocal)) : [],
+      },
+    ];
+  });
+  return { routes, problems };
+}
+
+/** What all ports of a Service have in common. */
+function waysOf({ status }: Service, spec: ServiceSpec) {
+  const { clusterIP = '', externalIPs = [], loadBalancerSourceRanges: ranges = [] } = spec;
+  const isBalanced = spec.type === 'LoadBalancer';
+  const ingress = isBalanced ? (status?.loadBalancer?.ingress ?? []) : [];
+  const { sessionAffinity, sessionAffinityConfig } = spec;
+  const seconds = sessionAffinityConfig?.clientIP?.timeoutSeconds ?? AFFINITY_SECONDS;
+  return {
+    ...(isAddress(clusterIP) && { clusterIP }),
+    externalIPs: externalIPs.filter(isAddress),
+    // With the mode Proxy the load balancer itself wants to see the packets.
+    balancerIPs: ingress
+      .filter(({ ipMode }) => ipMode !== 'Proxy')
+      .map(({ ip = '' }) => ip)
+      .filter(isAddress),
+    sourceRanges: isBalanced ? ranges.map((range) => networkOf(range.trim()) ?? '').filter(Boolean) : [],
+    isRestricted: isBalanced && ranges.length > 0,
+    isInsideLocal: spec.internalTrafficPolicy === 'Local',
+    isOutsideLocal: spec.externalTrafficPolicy === 'Local',
+    ...(sessionAffinity === 'ClientIP' && Number.isInteger(seconds) && { affinitySeconds: seconds }),
+  };
+}
+
+interface Found extends Target, Hinted {
+  /** Takes packets, and stays. */
+  readonly isReady: boolean;
+  /** Answers, though it is on its way out. */
+  readonly isLast: boolean;
+}
+
+const isLocal = (one: Found) => one.isLocal;
+
+function endpointsOf(
+  slices: readonly EndpointSlice[],
+  { name = '' }: ServicePort,
+  wanted: 'TCP' | 'UDP',
+  node: string,
+): Found[] {
+  return slices.flatMap(({ addressType, endpoints, ports = [] }) => {
+    const port = ports.find((one) => (one.name ?? '') === name && (one.protocol ?? 'TCP') === wanted)?.port;
+    if (addressType !== 'IPv4' || !isPort(port)) return [];
+    return endpoints.flatMap((endpoint) => foundAt(endpoint, port, node));
+  });
+}
+
+function foundAt(endpoint: Endpoint, port: number, node: string): Found[] {
+  const { addresses, conditions = {}, hints = {}, nodeName } = endpoint;
+  // All addresses of an endpoint are the same pod.
+  const [ip = ''] = addresses;
+  if (!isAddress(ip)) return [];
+  const { ready = true, serving = true, terminating = false } = conditions;
+  const isLast = (ready || serving) && terminating;
+  return [{ ip, port, hints, isLocal: nodeName === node, isReady: isStaying(endpoint), isLast }];
+}
+
+/**
+ * Those that are preferred among the ready; when none is ready, those that still answer on their way out. Each once, in
+ * order.
+ */
+function usable(all: readonly Found[], preferred = (ready: readonly Found[]) => ready): Target[] {
+  const ready = all.filter(({ isReady }) => isReady);
+  const chosen = ready.length > 0 ? preferred(ready) : all.filter(({ isLast }) => isLast);
+  const once = new Map(
+    chosen.map(({ ip, port, isLocal }) => [`${ip}:${port}`, { ip, port, isLocal }] as const),
+  );
+  return [...once].sort(([left], [right]) => (left < right ? -1 : 1)).map(([, target]) => target);
+}
+
+export function isAddress(text: string): boolean {
+  return networkOf(`${text}/32`) === `${text}/32`;
+}
+
+function isPort(port: number | undefined): port is number {
+  return Number.isInteger(port) && port! >= 1 && port! <= 65_535;
+}

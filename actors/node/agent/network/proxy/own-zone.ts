@@ -1,0 +1,52 @@
+// The zone of this node, by which Services may prefer pods. It is the cluster's to say; what it said last is kept on
+// the disk, for an agent that starts while the cluster is away.
+import { decode, encode } from '../../../../../messaging/envelope.ts';
+import type { Trace } from '../../../../../messaging/ports.ts';
+import type { Files } from '../../../ports/machine.ts';
+
+const FILE = 'zone.json';
+
+export interface OwnZoneOptions {
+  readonly files: Files;
+  readonly trace: Trace;
+  readonly onChange: (zone: string | undefined) => void;
+}
+
+export class OwnZone {
+  private readonly options: OwnZoneOptions;
+  private zone: string | undefined;
+  private isRead = false;
+
+  constructor(options: OwnZoneOptions) {
+    this.options = options;
+  }
+
+  /** Takes up what an earlier agent was told; call it before anybody learns anything newer. */
+  async recall(): Promise<void> {
+    if (this.isRead) return;
+    this.isRead = true;
+    const { files, trace, onChange } = this.options;
+    try {
+      const content = await files.read(FILE);
+      const { zone } = (content ? decode(content) : {}) as { zone?: unknown };
+      if (typeof zone !== 'string') return;
+      this.zone = zone;
+      onChange(zone);
+    } catch (error) {
+      // The cluster will tell.
+      trace.log('debug', "failed to read the node's zone", { error: String(error) });
+    }
+  }
+
+  learn(zone: string | undefined): void {
+    if (zone === this.zone) return;
+    const { files, trace, onChange } = this.options;
+    this.zone = zone;
+    onChange(zone);
+    files
+      .write(FILE, encode({ zone }))
+      .catch((error: unknown) =>
+        trace.log('warn', "failed to save the node's zone", { error: String(error) }),
+      );
+  }
+}

@@ -1,0 +1,294 @@
+// The pods of one node: takes orders for them, keeps their fences, and ties workers, reports and promises
+// together. An order is kept on disk before it is acknowledged; a sender whose fence is lower than one seen
+// is refused.
+
+import { TroupeError } from '../../../../schemas/errors.ts';
+import type { Pod } from '../../../../schemas/pod/kind.ts';
+import { requestsOf } from '../../../pod/requests.ts';
+import { besideOf } from '../../../pod/scheduling/beside.ts';
+import type { Accepted, Offer, OfferAnswer, Stop } from '../../protocol.ts';
+import type { Wire } from '../api/wire.ts';
+import type { Promises } from '../resources/promises.ts';
+import type { NodeScope } from '../scope.ts';
+import type { FoundPod } from './found.ts';
+import { type KeptPod, writeKept } from './kept.ts';
+import { PodReporter } from './reports.ts';
+import { PodWorker } from './worker.ts';
+
+interface Entry {
+  readonly worker: PodWorker;
+  readonly reporter: PodReporter;
+  /** Resolves when the order is on disk. */
+  kept: Promise<void>;
+}
+
+interface Seen {
+  readonly fence: number;
+  readonly isGone: boolean;
+}
+
+export class Roster {
+  private readonly node: NodeScope;
+  private readonly wire: Wire;
+  /** Pods that their actors do not want here. */
+  private readonly unwanted = new WeakSet<PodWorker>();
+  private readonly promises: Promises;
+  private readonly entries = new Map<string, Entry>();
+  private readonly seen = new Map<string, Seen>();
+  /** Who owns an id of the runtime. */
+  private readonly owners = new Map<string, PodWorker>();
+  /** Set when nothing is to be told to actors any more. */
+  private isQuiet = false;
+  private onEmpty: (() => void) | undefined;
+
+  constructor(node: NodeScope, wire: Wire, promises: Promises) {
+    this.node = node;
+    this.wire = wire;
+    this.promises = promises;
+  }
+
+  get size(): number {
+    return this.entries.size;
+  }
+
+  *workers(): Iterable<PodWorker> {
+    for (const { worker } of this.entries.values()) yield worker;
+  }
+
+  worker(uid: string): PodWorker | undefined {
+    return this.entries.get(uid)?.worker;
+  }
+
+  owner(runtimeId: string): PodWorker | undefined {
+    return this.owners.get(runtimeId);
+  }
+
+  offer({ uid, namespace, requests, labels = {}, repels = [], extended, fence }: Offer): OfferAnswer {
+    this.checkFence(uid, fence);
+    if (extended) this.promises.advertise(extended);
+    const reasons = this.promises.offer(uid, requests, { namespace, labels, repels });
+    return reasons.length > 0
+      ? { granted: false, reason: reasons[0], reasons: [...reasons] }
+      : { granted: true };
+  }
+
+  async run(pod: Pod, fence: number, policyRevision?: number): Promise<Accepted> {
+    const uid = pod.metadata.uid!;
+    const before = this.checkFence(uid, fence);
+    const known = this.entries.get(uid);
+    if (known) await this.update(known, pod);
+    if (known) return this.runAgain(known, fence);
+    if (before?.isGone && fence <= before.fence) return { accepted: false, gone: true };
+    const reasons = this.promises.commit(uid, requestsOf(pod), besideOf(pod));
+    if (reasons.length > 0) throw new TroupeError('REFUSED', reasons.join(', '));
+    const entry = this.add({ pod, fence, policyRevision, startedAt: this.node.clock.now() });
+    entry.kept = entry.worker.keep({});
+    try {
+      await entry.kept;
+    } catch (error) {
+      this.forget(uid);
+      throw error;
+    }
+    entry.worker.run();
+    return { accepted: true, gone: false };
+  }
+
+  async stop({ uid, graceSeconds, fence }: Stop): Promise<Accepted> {
+    this.checkFence(uid, fence);
+    const entry = this.entries.get(uid);
+    if (!entry || entry.worker.isGone) {
+      this.promises.release(uid);
+      this.remember(uid, { fence, isGone: true });
+      return { accepted: true, gone: true };
+    }
+    const { worker } = entry;
+    await entry.kept;
+    if (worker.isGone) return { accepted: true, gone: true };
+    const kept = worker.kept;
+    const stopBy = this.node.clock.now() + graceSeconds * 1_000;
+    if (kept.graceSeconds === undefined || stopBy < (kept.stopBy ?? Number.POSITIVE_INFINITY)) {
+      // The pod terminates even if the write fails, because deleting pods is how a full disk is freed.
+      await this.keep(entry, { graceSeconds, stopBy, fence }).finally(() =>
+        worker.stop(graceSeconds, stopBy),
+      );
+    }
+    return { accepted: true, gone: worker.isGone };
+  }
+
+  /** Goes on with a pod of which the disk and the runtime know. */
+  adopt(kept: KeptPod, found: FoundPod | undefined): void {
+    const uid = kept.pod.metadata.uid!;
+    if (this.entries.has(uid)) return;
+    this.remember(uid, { fence: kept.fence, isGone: false });
+    if (!kept.ended) this.promises.adopt(uid, requestsOf(kept.pod), besideOf(kept.pod));
+    const isRemnant = !found && (kept.graceSeconds !== undefined || kept.ended !== undefined);
+    const { worker, reporter } = this.add(kept, isRemnant);
+    worker.volumes.isAdopted = true;
+    if (found) worker.adopt(found);
+    else if (isRemnant) worker.stop(0);
+    else worker.run();
+    reporter.changed(false);
+  }
+
+  /** Goes on with a pod whose file was lost. */
+  async takeOver(kept: KeptPod, found: FoundPod | undefined): Promise<void> {
+    await writeKept(this.node.files, kept);
+    this.adopt(kept, found);
+  }
+
+  /** The way to the actors is open again. */
+  hurry(): void {
+    for (const { reporter } of this.entries.values()) reporter.hurry();
+  }
+
+  /** This node was away for long: any of its pods may have been given away. */
+  confirm(): void {
+    for (const { reporter } of this.entries.values()) reporter.confirmSoon();
+  }
+
+  /** Leaves everything as it is. */
+  leave(): void {
+    for (const { worker, reporter } of this.entries.values()) {
+      worker.leave();
+      reporter.stop();
+    }
+  }
+
+  /** Ends every pod without telling anybody; resolves when all are gone. */
+  async removeAll(): Promise<void> {
+    this.isQuiet = true;
+    const empty = new Promise<void>((resolve) => {
+      this.onEmpty = resolve;
+    });
+    for (const { worker, reporter } of this.entries.values()) {
+      reporter.stop();
+      worker.stop(worker.pod.spec?.terminationGracePeriodSeconds ?? 30);
+      if (worker.isGone) void this.finish(worker.uid);
+    }
+    if (this.entries.size > 0) await empty;
+    this.isQuiet = false;
+    this.onEmpty = undefined;
+  }
+
+  /** Applies a newer spec once it is on disk. */
+  private async update({ worker }: Entry, pod: Pod): Promise<void> {
+    if ((pod.metadata.generation ?? 0) > (worker.pod.metadata.generation ?? 0)) await worker.update(pod);
+  }
+
+  private runAgain(entry: Entry, fence: number): Accepted {
+    const { worker, reporter } = entry;
+    if (fence > worker.kept.fence) void this.keep(entry, { fence }).catch(() => {});
+    // It is told again because no report has arrived.
+    reporter.changed(true);
+    return { accepted: true, gone: worker.isGone };
+  }
+
+  private keep(entry: Entry, change: Partial<KeptPod>): Promise<void> {
+    const written = entry.worker.keep(change);
+    // Later requests wait for this write, but must not inherit its failure.
+    entry.kept = written.catch(() => {});
+    return written;
+  }
+
+  /** `isRemnant`: it was being removed, and its containers are gone already. */
+  private add(kept: KeptPod, isRemnant = false): Entry {
+    const { node, wire } = this;
+    const uid = kept.pod.metadata.uid!;
+    const worker: PodWorker = new PodWorker(node, kept, {
+      changed: (settled) => reporter.changed(settled),
+      released: () => this.promises.release(uid),
+      gone: () => this.gone(uid),
+      containerId: (id) => this.owners.set(id, worker),
+      sandboxId: (id) => this.owners.set(id, worker),
+    });
+    const reporter = new PodReporter({
+      clock: node.clock,
+      trace: node.trace,
+      limits: node.limits,
+      wire,
+      node: node.node,
+      pod: kept.pod,
+      status: () => (isRemnant ? undefined : worker.status()),
+      isGone: () => worker.isGone,
+      isEnding: () => worker.kept.graceSeconds !== undefined,
+      onUnknown: () => this.unknown(entry),
+      onFinished: () => void this.finish(uid),
+    });
+    const entry: Entry = { worker, reporter, kept: Promise.resolve() };
+    this.entries.set(uid, entry);
+    return entry;
+  }
+
+  /** Its actor does not want it here: it was deleted, or runs elsewhere by now. */
+  private unknown(entry: Entry): void {
+    const { worker } = entry;
+    // Once: each change of a pod that ends is reported, and each report of it is answered like this.
+    if (this.unwanted.has(worker)) return;
+    this.unwanted.add(worker);
+    const graceSeconds = worker.pod.spec?.terminationGracePeriodSeconds ?? 30;
+    // An agent that comes anew goes on ending it. It ends all the same when that cannot be written.
+    void this.keep(entry, { graceSeconds }).catch(() => {});
+    worker.stop(graceSeconds);
+  }
+
+  private gone(uid: string): void {
+    this.promises.release(uid);
+    if (this.isQuiet) void this.finish(uid);
+  }
+
+  /**
+   * Nothing is left of the pod, and nobody has to be told any more. Its file stays until then: an agent that came anew
+   * without it would run the pod again if it was ordered to.
+   */
+  private async finish(uid: string): Promise<void> {
+    const { trace } = this.node;
+    await this.entries
+      .get(uid)
+      ?.worker.forget()
+      .catch((error: unknown) => {
+        // Whoever comes anew finds that the pod is to end, and tells once more that it has.
+        trace.log('warn', 'failed to remove the file of a deleted pod', { pod: uid, error: String(error) });
+      });
+    this.forget(uid);
+  }
+
+  private forget(uid: string): void {
+    const entry = this.entries.get(uid);
+    if (!entry) return;
+    this.entries.delete(uid);
+    entry.worker.leave();
+    entry.reporter.stop();
+    this.promises.release(uid);
+    this.remember(uid, {
+      fence: Math.max(entry.worker.kept.fence, this.seen.get(uid)?.fence ?? 0),
+      isGone: true,
+    });
+    for (const [id, owner] of this.owners) if (owner === entry.worker) this.owners.delete(id);
+    if (this.entries.size === 0) this.onEmpty?.();
+  }
+
+  /** Refuses a deposed sender; returns what was known before. */
+  private checkFence(uid: string, fence: number): Seen | undefined {
+    const known = this.seen.get(uid);
+    if (known && fence < known.fence) {
+      throw new TroupeError(
+        'STALE_FENCE',
+        `fence ${fence} is lower than ${known.fence}, which was seen for pod ${uid}`,
+      );
+    }
+    if (!known?.isGone) this.remember(uid, { fence, isGone: false });
+    return known;
+  }
+
+  /** The newest stay; pods that are here are never forgotten. */
+  private remember(uid: string, seen: Seen): void {
+    this.seen.delete(uid);
+    this.seen.set(uid, seen);
+    if (this.seen.size <= this.node.limits.tombstones) return;
+    for (const old of this.seen.keys()) {
+      if (this.entries.has(old)) continue;
+      this.seen.delete(old);
+      return;
+    }
+  }
+}

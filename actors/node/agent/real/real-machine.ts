@@ -1,0 +1,137 @@
+// What a machine is, for its Node object: processors, memory, versions, addresses, and the ranges of addresses
+// it already has routes for. Reads only.
+import { readFile } from 'node:fs/promises';
+import { arch, availableParallelism, hostname, networkInterfaces, release, totalmem } from 'node:os';
+import { TroupeError } from '../../../../schemas/errors.ts';
+import { runProgram } from '../../drivers/runtime/programs.ts';
+import type { NodeInfo } from '../registration/registration.ts';
+import type { NodeCapacity } from '../resources/promises.ts';
+import type { MachineUse } from '../resources/usage.ts';
+
+/** As many as Kubernetes puts on a node. */
+export const MOST_PODS = 110;
+
+export interface MachineFacts {
+  readonly hostname: string;
+  readonly info: Partial<NodeInfo>;
+  readonly capacity: NodeCapacity;
+  /** The address other machines reach this one by; loopback when it has no other. */
+  readonly address: string;
+}
+
+const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64', arm: 'arm' };
+
+/** `nodeIp`: the address to take, of those that it has. Errors: `SETUP` when it has no such. */
+export async function machineFacts(nodeIp?: string): Promise<MachineFacts> {
+  const problem = nodeIp === undefined ? undefined : nodeIpProblem(nodeIp);
+  if (problem) throw new TroupeError('SETUP', `node IP: "${nodeIp}" ${problem}`);
+  const machineID = await textOf('/etc/machine-id');
+  return {
+    hostname: hostname(),
+    info: {
+      architecture: ARCHITECTURES[arch()] ?? arch(),
+      bootID: await textOf('/proc/sys/kernel/random/boot_id'),
+      kernelVersion: release(),
+      machineID,
+      osImage: await osImage(),
+      systemUUID: (await textOf('/sys/class/dmi/id/product_uuid')) || machineID,
+    },
+    capacity: { cpuMillis: availableParallelism() * 1_000, memoryBytes: totalmem(), pods: MOST_PODS },
+    address: nodeIp ?? addressOf(await ipv4Routes()),
+  };
+}
+
+/** Ticks of a processor in a second, as the kernel tells them to programs: the same on every Linux. */
+const TICKS = 100;
+
+/** Counters of this machine; undefined where /proc does not tell. */
+export async function machineUse(): Promise<MachineUse | undefined> {
+  const [stat, memory] = await Promise.all([textOf('/proc/stat'), textOf('/proc/meminfo')]);
+  return machineUseOf(stat, memory);
+}
+
+/** From the texts of /proc/stat and /proc/meminfo. */
+export function machineUseOf(stat: string, memory: string): MachineUse | undefined {
+  const [user, nice, system, , , irq, softirq, steal] = (/^cpu +(.*)$/m.exec(stat)?.[1] ?? '')
+    .split(' ')
+    .map(Number);
+  const total = kibibytes(memory, 'MemTotal');
+  const available = kibibytes(memory, 'MemAvailable');
+  const ticks = [user, nice, system, irq, softirq, steal].reduce<number>((sum, part) => sum + (part ?? 0), 0);
+  if (user === undefined || total === undefined || available === undefined) return undefined;
+  return { cpuNanos: (ticks / TICKS) * 1e9, memoryBytes: (total - available) * 1_024 };
+}
+
+function kibibytes(text: string, name: string): number | undefined {
+  const found = new RegExp(`^${name}: +(\\d+) kB$`, 'm').exec(text)?.[1];
+  return found === undefined ? undefined : Number(found);
+}
+
+export interface Route {
+  readonly dst?: string;
+  readonly dev?: string;
+  readonly prefsrc?: string;
+  readonly metric?: number;
+}
+
+/** By which routes of our own are known: they do not count. */
+export interface OwnRoutes {
+  readonly links: readonly string[];
+  readonly metric: number;
+}
+
+/** VPN clients replace the default route with a few very wide ones, such as 0.0.0.0/1 and 128.0.0.0/1. */
+export function isDefaultRoute(destination: string): boolean {
+  return destination === 'default' || /\/[0-7]$/.test(destination);
+}
+
+/** Prefixes in CIDR notation; a single address is `/32`. */
+export function routedCidrs(routes: readonly Route[], own?: OwnRoutes): string[] {
+  const prefixes = routes
+    .filter(({ dev, metric }) => !(own?.links.includes(dev ?? '') || (own && metric === own.metric)))
+    .map(({ dst }) => dst ?? '')
+    .filter((dst) => /^\d+\.\d+\.\d+\.\d+(\/\d+)?$/.test(dst) && !isDefaultRoute(dst))
+    .map((dst) => (dst.includes('/') ? dst : `${dst}/32`));
+  return [...new Set(prefixes)];
+}
+
+export async function ipv4Routes(): Promise<Route[]> {
+  const { exitCode, stdout } = await runProgram('ip', ['-j', '-4', 'route', 'show', 'table', 'main']);
+  if (exitCode !== 0) return [];
+  try {
+    return JSON.parse(stdout || '[]') as Route[];
+  } catch {
+    return [];
+  }
+}
+
+/** Why other machines cannot reach this one by the address; undefined when nothing speaks against it. */
+export function nodeIpProblem(address: string): string | undefined {
+  const all = Object.values(networkInterfaces()).flatMap((addresses = []) => addresses);
+  const own = all.filter((one) => one.family === 'IPv4' && !one.address.startsWith('127.'));
+  if (own.some((one) => one.address === address)) return undefined;
+  const list = own.map((one) => one.address).join(', ');
+  return `not found in the host's network interfaces: it has ${list || 'no IPv4 address'}`;
+}
+
+/** That of the interface with the default route, else the first that is not loopback. */
+function addressOf(routes: readonly Route[]): string {
+  const all = networkInterfaces();
+  const outward = routes.find(({ dst }) => dst === 'default');
+  if (outward?.prefsrc) return outward.prefsrc;
+  const links = outward?.dev ? [outward.dev, ...Object.keys(all)] : Object.keys(all);
+  for (const link of links) {
+    const found = all[link]?.find(({ family, internal }) => family === 'IPv4' && !internal);
+    if (found) return found.address;
+  }
+  return '127.0.0.1';
+}
+
+async function osImage(): Promise<string> {
+  const text = await textOf('/etc/os-release');
+  return /^PRETTY_NAME="?([^"\n]*)"?$/m.exec(text)?.[1] ?? 'Linux';
+}
+
+async function textOf(path: string): Promise<string> {
+  return (await readFile(path, 'utf8').catch(() => '')).trim();
+}

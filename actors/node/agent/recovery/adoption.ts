@@ -1,0 +1,112 @@
+// After a crash of the agent: what it kept on disk and what the runtime remembers, put together again. Nothing that
+// runs is touched. What neither explains is only named here; whether it goes is decided when the API has answered.
+
+import { type Container, runtimeErrorKind, type Sandbox } from '../../ports/runtime.ts';
+import { observed } from '../container/effects.ts';
+import type { Observation } from '../container/run.ts';
+import { sandboxFound } from '../pod/effects.ts';
+import type { FoundContainer, FoundPod } from '../pod/found.ts';
+import { isUid, readAllKept } from '../pod/kept.ts';
+import type { Roster } from '../pod/roster.ts';
+import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
+import { POD_FOLDERS } from '../volumes/sources.ts';
+
+/** What the runtime has of this node, by uid of the pod. */
+export interface Remembered {
+  readonly sandboxes: Map<string, Sandbox[]>;
+  readonly containers: Map<string, Container[]>;
+  /** Every container in those sandboxes, whoever made it. */
+  readonly inSandboxes: readonly Container[];
+  /** Uids of pods that have volumes. */
+  readonly volumes: ReadonlySet<string>;
+}
+
+export async function remembered(node: NodeScope): Promise<Remembered> {
+  const labels = { [LABEL.cluster]: node.cluster, [LABEL.node]: node.node };
+  const [sandboxes, everything, ...folders] = await Promise.all([
+    node.runtime.call((runtime) => runtime.listPodSandbox({ labels })),
+    node.runtime.call((runtime) => runtime.listContainers()),
+    ...POD_FOLDERS.map((folder) => node.volumes.list(folder)),
+  ]);
+  const ids = new Set(sandboxes.map(({ id }) => id));
+  const containers = everything.filter(
+    (one) => one.labels[LABEL.cluster] === node.cluster && one.labels[LABEL.node] === node.node,
+  );
+  const byAttempt = (a: { attempt: number }, b: { attempt: number }) => a.attempt - b.attempt;
+  return {
+    sandboxes: grouped(sandboxes.sort(byAttempt), ({ uid }) => uid),
+    containers: grouped(containers.sort(byAttempt), ({ labels: own }) => own[LABEL.podUid] ?? ''),
+    inSandboxes: everything.filter(({ sandboxId }) => ids.has(sandboxId)),
+    volumes: new Set([...folders.flat().filter(isUid), ...node.storage.pods]),
+  };
+}
+
+/** Adopts every pod that the disk explains; returns how many. */
+export async function adoptAll(node: NodeScope, roster: Roster): Promise<number> {
+  await node.storage.open();
+  const { kept, broken } = await readAllKept(node.files);
+  for (const name of broken) node.trace.log('warn', 'skipping an unreadable pod file', { name });
+  const all = await remembered(node);
+  await Promise.all(
+    kept.map(async (one) => roster.adopt(one, await foundPod(node, all, one.pod.metadata.uid!))),
+  );
+  return kept.length;
+}
+
+/** What the runtime remembers of one pod, or undefined when it has no sandbox. */
+export async function foundPod(node: NodeScope, all: Remembered, uid: string): Promise<FoundPod | undefined> {
+  const sandboxes = all.sandboxes.get(uid) ?? [];
+  const newest = sandboxes.at(-1);
+  if (!newest) return undefined;
+  const containers = new Map<string, FoundContainer>();
+  const own = (all.containers.get(uid) ?? []).filter(({ sandboxId }) => sandboxId === newest.id);
+  const byName = grouped(own, ({ name }) => name);
+  await Promise.all(
+    [...byName].map(async ([name, runs]) => {
+      const seen = await Promise.all(runs.slice(-2).map((run) => runOf(node, run)));
+      const statuses = seen.filter((run) => run !== undefined);
+      if (statuses.length === 0) return;
+      const strikes = Number(runs.at(-1)!.annotations[ANNOTATION.strikes] ?? 0);
+      const image = runs.at(-1)!.annotations[ANNOTATION.image];
+      containers.set(name, { runs: statuses, image, strikes: Number.isInteger(strikes) ? strikes : 0 });
+    }),
+  );
+  return {
+    earlier: await earlierRuns(node, all, uid, newest.id),
+    sandbox: await sandboxFound(node, newest.id),
+    ready: newest.state === 'ready',
+    sandboxes: sandboxes.map(({ id }) => id),
+    containers,
+  };
+}
+
+/** The last run of each container in sandboxes before the newest. */
+async function earlierRuns(node: NodeScope, all: Remembered, uid: string, newestId: string) {
+  const runs = new Map<string, Observation>();
+  for (const container of all.containers.get(uid) ?? []) {
+    if (container.sandboxId === newestId) continue;
+    const run = await runOf(node, container);
+    if (run) runs.set(container.name, run);
+  }
+  return runs;
+}
+
+/** Undefined when it was removed since it was listed. */
+async function runOf(node: NodeScope, { id }: Container): Promise<Observation | undefined> {
+  try {
+    return await observed(node, await node.runtime.call((runtime) => runtime.containerStatus(id)));
+  } catch (error) {
+    if (runtimeErrorKind(error) === 'notFound') return undefined;
+    throw error;
+  }
+}
+
+function grouped<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const item of items) {
+    const group = groups.get(keyOf(item));
+    if (group) group.push(item);
+    else groups.set(keyOf(item), [item]);
+  }
+  return groups;
+}

@@ -1,0 +1,38 @@
+// What an agent must know of its cluster before it starts: asked of any host, until one answers.
+import { CLIENT_LIMITS } from '../../../../messaging/client/limits.ts';
+import { question } from '../../../../messaging/client/question.ts';
+import { answerOf } from '../../../../messaging/envelope.ts';
+import type { World } from '../../../../messaging/ports.ts';
+import { subjectsOf } from '../../../../messaging/subjects.ts';
+import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
+import type { ClusterShape } from '../../../kernel/api/node-desk.ts';
+import { backOff } from '../../../kernel/limits.ts';
+
+const FIRST_WAIT_MS = 50;
+const MOST_WAIT_MS = 1_000;
+const ANSWER_MS = 2_000;
+const EMPTY = new Uint8Array(0);
+
+/** Undefined when `signal` is aborted before a host has answered. Errors: `FORBIDDEN` for a node of another name. */
+export async function clusterShape(
+  { bus, clock }: Pick<World, 'bus' | 'clock'>,
+  cluster: string,
+  node: string,
+  signal: AbortSignal,
+): Promise<ClusterShape | undefined> {
+  const subject = subjectsOf(cluster).fromNode(node).cluster('shape');
+  // The first host that is asked may stand still.
+  const asked = { clock, timeoutMs: ANSWER_MS, againMs: CLIENT_LIMITS.readAgainMs };
+  const send = (timeoutMs: number) => bus.request(subject, EMPTY, { timeoutMs });
+  for (let attempt = 0; !signal.aborted; attempt += 1) {
+    try {
+      const answer = answerOf(await question(send, asked)) as ClusterShape;
+      if (Number.isSafeInteger(answer?.shards) && answer.shards > 0) return answer;
+      throw new TroupeError('INTERNAL', `cluster "${cluster}" did not report its shard count`);
+    } catch (error) {
+      if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
+    }
+    await clock.sleep(backOff(attempt, FIRST_WAIT_MS, MOST_WAIT_MS), signal);
+  }
+  return undefined;
+}

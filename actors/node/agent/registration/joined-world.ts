@@ -1,0 +1,96 @@
+// A node's way into its cluster. The first time it waits until a host has answered; from then on it knows what it has
+// to and begins without, when nobody answers soon: with NATS or all hosts away its pods are kept and names are served.
+import { AwaitedBus } from '../../../../messaging/awaited-bus.ts';
+import type { Clock, Store, World } from '../../../../messaging/ports.ts';
+import { TroupeError } from '../../../../schemas/errors.ts';
+import type { ClusterShape } from '../../../kernel/api/node-desk.ts';
+import { POD_NETWORK } from '../../effects.ts';
+import type { Files } from '../../ports/machine.ts';
+import { clusterShape } from './cluster-shape.ts';
+
+/** Longer than a host needs that is there. */
+const SOON_MS = 3_000;
+export const SHAPE_FILE = 'cluster.json';
+
+export interface JoiningOptions extends Pick<World, 'clock' | 'random' | 'trace'> {
+  /** The connection, however long it takes. */
+  readonly connecting: Promise<Pick<World, 'bus' | 'store'>>;
+  readonly cluster: string;
+  readonly node: string;
+  readonly files: Files;
+  readonly signal: AbortSignal;
+}
+
+export interface JoinedWorld {
+  readonly world: World;
+  /** The cluster's number of shards. */
+  readonly shards: number;
+  readonly podNetwork: string;
+  /** Never resolves; rejects when the connection cannot be, or the cluster is another than it was. */
+  readonly refused: Promise<never>;
+}
+
+/** Undefined when `signal` is aborted first. Errors: those of connecting; `FORBIDDEN` for a node of another name. */
+export async function joinedWorld(options: JoiningOptions): Promise<JoinedWorld | undefined> {
+  const { connecting, cluster, node, files, signal, clock, random, trace } = options;
+  const bus = new AwaitedBus(
+    connecting.then((one) => one.bus),
+    clock,
+  );
+  const stored = parseShape(new TextDecoder().decode(await files.read(SHAPE_FILE)));
+  const known = stored?.cluster === cluster ? stored : undefined;
+  const asking = connecting.then(async (one) => {
+    const answer = await clusterShape({ bus: one.bus, clock }, cluster, node, signal);
+    const text = JSON.stringify({ ...answer, cluster });
+    if (answer && text !== JSON.stringify(known))
+      await files.write(SHAPE_FILE, new TextEncoder().encode(text));
+    return answer;
+  });
+  const shape = known === undefined ? await asking : await soon(clock, asking, known);
+  if (shape === undefined || signal.aborted) return undefined;
+  const { shards } = shape;
+  const podNetwork = podNetworkOf(shape);
+  const refused = asking.then(async (answer = shape) => {
+    const changed = (what: string) => new TroupeError('CONFLICT', `cluster "${cluster}" has ${what}`);
+    if (answer.shards !== shards) throw changed(`${answer.shards} shards now, not ${shards}`);
+    if (podNetworkOf(answer) !== podNetwork)
+      throw changed(`the pod network ${podNetworkOf(answer)}, not ${podNetwork}`);
+    return new Promise<never>(() => {});
+  });
+  refused.catch(() => {});
+  return { world: { clock, random, trace, bus, store: awaited(connecting) }, shards, podNetwork, refused };
+}
+
+/** What is asked for, or else what is known already. */
+async function soon<T>(clock: Clock, asking: Promise<T>, known: T): Promise<T> {
+  let late = { cancel() {} };
+  const over = new Promise<T>((resolve) => {
+    late = clock.after(SOON_MS, () => resolve(known));
+  });
+  return Promise.race([asking, over]).finally(() => late.cancel());
+}
+
+function awaited(connecting: JoiningOptions['connecting']): Store {
+  const store = connecting.then((one) => one.store);
+  store.catch(() => {});
+  return {
+    bucket: async (...asked) => (await store).bucket(...asked),
+    destroy: async (name) => (await store).destroy(name),
+    durability: async (buckets) => (await store).durability(buckets),
+    close: async () => (await store).close(),
+  };
+}
+
+/** Parses {@link SHAPE_FILE}; undefined if it is missing or damaged. */
+export function parseShape(text = ''): ClusterShape | undefined {
+  try {
+    const shape = JSON.parse(text) as ClusterShape;
+    return Number.isSafeInteger(shape.shards) ? shape : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function podNetworkOf({ networks }: ClusterShape): string {
+  return networks?.podNetwork ?? POD_NETWORK;
+}

@@ -1,0 +1,289 @@
+// Makes the node known: applies its object, waits for the range of pod addresses, tells the Node actor what the
+// machine has and how it is. Works with NATS away for any time: everything is repeated with growing delay.
+
+import { asTroupeError } from '../../../../messaging/envelope.ts';
+import type { Clock, Trace } from '../../../../messaging/ports.ts';
+import { hasCode } from '../../../../schemas/errors.ts';
+import { NO_BALANCING, type Node, type NodeCondition, type NodeStatus } from '../../../../schemas/node.ts';
+import { formatBytes } from '../../../../schemas/quantity.ts';
+import { timestamp } from '../../../../schemas/time.ts';
+import { backOff } from '../../../kernel/limits.ts';
+import { volumeLimitKey } from '../../../volume/protocol.ts';
+import type { Storage } from '../../ports/storage.ts';
+import { Delivery } from '../api/delivery.ts';
+import type { Wire } from '../api/wire.ts';
+import type { Pressure } from '../eviction/thresholds.ts';
+import type { ReportedImages } from '../images/report.ts';
+import type { AgentLimits } from '../limits.ts';
+import type { NodeCapacity } from '../resources/promises.ts';
+
+export interface NodeAddress {
+  readonly type: 'InternalIP' | 'ExternalIP' | 'Hostname';
+  readonly address: string;
+}
+
+export type NodeInfo = NonNullable<NodeStatus['nodeInfo']>;
+
+export interface RegistrationOptions {
+  readonly node: string;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly capacity: NodeCapacity;
+  /** What pods may be promised of it. */
+  readonly allocatable: NodeCapacity;
+  readonly addresses: readonly NodeAddress[];
+  readonly avoidCidrs: readonly string[];
+  readonly info: Partial<NodeInfo>;
+  readonly clock: Clock;
+  readonly trace: Trace;
+  readonly limits: AgentLimits;
+  readonly signal: AbortSignal;
+  readonly storage: Storage;
+  readonly wire: Wire;
+  /** There is no such node: somebody has deleted it. */
+  readonly onAbsent: () => void;
+}
+
+const UNKNOWN_MACHINE: NodeInfo = {
+  architecture: 'amd64',
+  bootID: '',
+  containerRuntimeVersion: '',
+  kernelVersion: '',
+  kubeProxyVersion: '',
+  kubeletVersion: '',
+  machineID: '',
+  operatingSystem: 'linux',
+  osImage: '',
+  systemUUID: '',
+};
+
+/** What a machine may fail to do for Services, by the condition that says so: why it does, and that it does not. */
+const SERVING = {
+  ServicesUnavailable: ['RulesRefused', 'RulesKept', 'the Service proxy is ready'],
+  NetworkPolicyUnavailable: ['NotEnforced', 'Enforced', 'the node enforces NetworkPolicies'],
+  [NO_BALANCING]: ['AddressesRefused', 'AddressesKept', 'the node can announce load balancer IPs'],
+} as const;
+export type ServingCondition = keyof typeof SERVING;
+
+const FIRST_LOOK_MS = 10;
+const MOST_LOOK_MS = 5_000;
+
+export class Registration {
+  private readonly options: RegistrationOptions;
+  private readonly delivery: Delivery;
+  private info: NodeInfo;
+  /** Why the node is not ready; the first one is shown. */
+  private readonly troubles = new Map<string, string>();
+  private pressures: ReadonlySet<Pressure> = new Set();
+  private present: ReportedImages = [];
+  private readonly serving = new Map<ServingCondition, NodeCondition>();
+  private conditions: NodeCondition[] = [];
+  private isAnnounced = false;
+  private readonly unfollow: () => void;
+
+  constructor(options: RegistrationOptions) {
+    this.options = options;
+    this.info = { ...UNKNOWN_MACHINE, ...options.info };
+    const { clock, limits } = options;
+    this.delivery = new Delivery({ clock, limits, send: () => this.tell() });
+    this.unfollow = options.storage.follow(() => {
+      if (this.isAnnounced) this.delivery.changed(0);
+    });
+  }
+
+  /** Applies the node's object; resolves when it is stored. */
+  async register(): Promise<Node> {
+    return this.repeat('failed to register the node', () => this.apply());
+  }
+
+  /** Resolves to the range that the cluster gives this node. */
+  async podCIDR(registered: Node): Promise<string> {
+    const { clock, signal, wire, node } = this.options;
+    let object = registered;
+    for (let attempt = 0; !object.spec?.podCIDR; attempt += 1) {
+      await clock.sleep(backOff(attempt, FIRST_LOOK_MS, MOST_LOOK_MS), signal);
+      object = await this.repeat('failed to read the Node object', async () => {
+        const answer = await wire.ask('get', { plural: 'nodes', namespace: '', name: node });
+        return answer as Node;
+      });
+    }
+    return object.spec.podCIDR;
+  }
+
+  /** From now on the Node actor is told of every change. */
+  announce(): void {
+    this.isAnnounced = true;
+    this.delivery.changed(0);
+  }
+
+  /** Until it is announced again nothing is told. */
+  retire(): void {
+    this.isAnnounced = false;
+  }
+
+  /** Learns more of the machine. */
+  describe(info: Partial<NodeInfo>): void {
+    this.info = { ...this.info, ...info };
+    if (this.isAnnounced) this.delivery.changed(0);
+  }
+
+  /** Sets or clears one reason for not being ready. */
+  trouble(reason: string, message: string | undefined): void {
+    if (this.troubles.get(reason) === message) return;
+    if (message === undefined) this.troubles.delete(reason);
+    else this.troubles.set(reason, message);
+    if (this.isAnnounced) this.delivery.changed(0);
+  }
+
+  /** What the machine has too little of. */
+  pressed(pressures: ReadonlySet<Pressure>): void {
+    this.pressures = pressures;
+    if (this.isAnnounced) this.delivery.changed(0);
+  }
+
+  /** Why it fails to do so; undefined: it does not. Pods that need none of it may run all the same. */
+  servicesTrouble(type: ServingCondition, trouble: string | undefined): void {
+    const [refused, kept, fine] = SERVING[type];
+    if (trouble !== undefined)
+      this.serving.set(type, { type, status: 'True', reason: refused, message: trouble });
+    else if (!this.serving.has(type)) return;
+    else this.serving.set(type, { type, status: 'False', reason: kept, message: fine });
+    if (this.isAnnounced) this.delivery.changed(0);
+  }
+
+  /** The images that the machine has. */
+  images(images: ReportedImages): void {
+    this.present = images;
+    if (this.isAnnounced) this.delivery.changed(0);
+  }
+
+  hurry(): void {
+    this.delivery.hurry();
+  }
+
+  stop(): void {
+    this.unfollow();
+    this.delivery.stop();
+  }
+
+  private async apply(): Promise<Node> {
+    const { node, labels, wire } = this.options;
+    const { operatingSystem, architecture } = this.info;
+    const known = {
+      'kubernetes.io/hostname': node,
+      'kubernetes.io/os': operatingSystem,
+      'kubernetes.io/arch': architecture,
+    };
+    const object = {
+      apiVersion: 'v1',
+      kind: 'Node',
+      metadata: { name: node, labels: { ...known, ...labels } },
+      spec: {},
+    };
+    return (await wire.ask('apply', { plural: 'nodes', namespace: '', name: node }, object)) as Node;
+  }
+
+  private async tell(): Promise<void> {
+    const { node, wire, trace, avoidCidrs, storage, onAbsent } = this.options;
+    if (!this.isAnnounced) return;
+    try {
+      const id = { plural: 'nodes', namespace: '', name: node };
+      const { provisioners, topology, topologyKeys } = storage;
+      const about = { status: this.status(), avoidCidrs, provisioners, topology, topologyKeys };
+      await wire.tell(id, { type: 'node.described', ...about });
+    } catch (error) {
+      if (hasCode(error, 'NOT_FOUND')) onAbsent();
+      trace.log('debug', 'node status not acknowledged', { node, error: String(error) });
+      throw error;
+    }
+  }
+
+  private status(): NodeStatus {
+    const { capacity, allocatable, addresses, storage } = this.options;
+    const volumeLimits = Object.fromEntries(
+      Object.entries(storage.volumeLimits ?? {}).map(([driver, limit]) => [
+        volumeLimitKey(driver),
+        String(limit),
+      ]),
+    );
+    this.conditions = this.conditionsNow();
+    return {
+      capacity: { ...amountsOf(capacity), ...volumeLimits },
+      allocatable: { ...amountsOf(allocatable), ...volumeLimits },
+      addresses: addresses.map((address) => ({ ...address })),
+      nodeInfo: this.info,
+      conditions: this.conditions,
+      ...(this.present.length > 0 && { images: this.present }),
+    };
+  }
+
+  private conditionsNow(): NodeCondition[] {
+    const now = timestamp(this.options.clock.now());
+    const [trouble] = this.troubles;
+    const ready: NodeCondition = trouble
+      ? { type: 'Ready', status: 'False', reason: trouble[0], message: trouble[1] }
+      : { type: 'Ready', status: 'True', reason: 'KubeletReady', message: 'kubelet is posting ready status' };
+    const all = [
+      ...PRESSURES.map(([type, fine, short]) =>
+        pressureCondition(type, this.pressures.has(type), fine, short),
+      ),
+      ...this.serving.values(),
+      ready,
+    ];
+    return all.map((condition) => {
+      const before = this.conditions.find(({ type }) => type === condition.type);
+      const since = before?.status === condition.status ? before.lastTransitionTime : now;
+      return { ...condition, lastHeartbeatTime: now, lastTransitionTime: since };
+    });
+  }
+
+  private async repeat<T>(what: string, ask: () => Promise<T>): Promise<T> {
+    const { clock, limits, signal, trace, node } = this.options;
+    for (let attempt = 0; ; attempt += 1) {
+      try {
+        return await ask();
+      } catch (error) {
+        if (signal.aborted) throw error;
+        const level = attempt === 0 || asTroupeError(error).retry ? 'debug' : 'warn';
+        trace.log(level, what, { node, error: String(error) });
+        await clock.sleep(backOff(attempt, limits.repeatFirstMs, limits.repeatMostMs), signal);
+        if (signal.aborted) throw error;
+      }
+    }
+  }
+}
+
+type Words = readonly [reason: string, words: string];
+
+/** kubelet's words for enough and for too little. */
+const PRESSURES: readonly (readonly [Pressure, Words, Words])[] = [
+  [
+    'MemoryPressure',
+    ['SufficientMemory', 'sufficient memory available'],
+    ['InsufficientMemory', 'insufficient memory available'],
+  ],
+  ['DiskPressure', ['NoDiskPressure', 'no disk pressure'], ['DiskPressure', 'disk pressure']],
+  [
+    'PIDPressure',
+    ['SufficientPID', 'sufficient PID available'],
+    ['InsufficientPID', 'insufficient PID available'],
+  ],
+];
+
+function pressureCondition(type: Pressure, isShort: boolean, fine: Words, short: Words): NodeCondition {
+  const [reason, words] = isShort ? short : fine;
+  return {
+    type,
+    status: isShort ? 'True' : 'False',
+    reason: `KubeletHas${reason}`,
+    message: `kubelet has ${words}`,
+  };
+}
+
+function amountsOf({ cpuMillis, memoryBytes, pods, storageBytes }: NodeCapacity): Record<string, string> {
+  return {
+    cpu: cpuMillis % 1_000 === 0 ? String(cpuMillis / 1_000) : `${cpuMillis}m`,
+    memory: formatBytes(memoryBytes),
+    pods: String(pods),
+    ...(storageBytes === undefined ? {} : { 'ephemeral-storage': formatBytes(storageBytes) }),
+  };
+}

@@ -1,0 +1,96 @@
+// What of a machine is kept for what runs beside pods: kubelet's --system-reserved and --kube-reserved, read as it
+// reads them and with its complaints. Pods are held to the rest as a whole, as under kubelet's `kubepods`.
+import { bytesOf, cpuMillis, formatBytes, parseQuantity } from '../../../../schemas/quantity.ts';
+import type { CgroupBounds, Cgroups } from '../../ports/machine.ts';
+import { sharesOf } from '../pod/bounds.ts';
+import type { NodeCapacity } from './promises.ts';
+
+/** Nothing of what is absent. */
+export interface Reserved {
+  readonly cpuMillis?: number;
+  readonly memoryBytes?: number;
+  readonly storageBytes?: number;
+  /** Process ids. */
+  readonly processes?: number;
+}
+
+const RESOURCES: Readonly<Record<string, readonly [keyof Reserved, (text: string) => number]>> = {
+  cpu: ['cpuMillis', cpuMillis],
+  memory: ['memoryBytes', bytesOf],
+  'ephemeral-storage': ['storageBytes', bytesOf],
+  pid: ['processes', bytesOf],
+};
+
+/** Reads `cpu=200m,memory=500Mi,ephemeral-storage=1Gi,pid=1000`. Throws a sentence about what cannot be read. */
+export function reservedOf(text: string): Reserved {
+  const reserved: { -readonly [Key in keyof Reserved]: Reserved[Key] } = {};
+  for (const pair of text.split(',').filter((part) => part.trim() !== '')) {
+    const at = pair.indexOf('=');
+    if (at < 0) throw new Error('malformed pair, expect string=string');
+    const [name, value] = [pair.slice(0, at).trim(), pair.slice(at + 1).trim()];
+    if (!Object.hasOwn(RESOURCES, name)) throw new Error(`cannot reserve ${JSON.stringify(name)} resource`);
+    const parsed = parseQuantity(value);
+    if (!parsed.ok) {
+      const what = `${JSON.stringify(value)} for ${JSON.stringify(name)} resource`;
+      throw new Error(`failed to parse quantity ${what}: ${parsed.message}`);
+    }
+    if (parsed.nanos < 0n)
+      throw new Error(`resource quantity for ${JSON.stringify(name)} cannot be negative: ${value}`);
+    const [key, amountOf] = RESOURCES[name]!;
+    reserved[key] = amountOf(value);
+  }
+  return reserved;
+}
+
+export function bothReserved(left: Reserved, right: Reserved): Reserved {
+  const sums = Object.values(RESOURCES).map(([key]) => [key, (left[key] ?? 0) + (right[key] ?? 0)] as const);
+  return Object.fromEntries(sums.filter(([, amount]) => amount > 0));
+}
+
+/** What is too much for the machine, in kubelet's words; undefined when it all fits. */
+export function reservedProblem(
+  capacity: NodeCapacity & Pick<Reserved, 'processes'>,
+  reserved: Reserved,
+): string | undefined {
+  const words = Object.entries(RESOURCES).flatMap(([name, [key]]) => {
+    const has = capacity[key];
+    const kept = reserved[key] ?? 0;
+    if (has === undefined || kept <= has) return [];
+    const [amount, most] = [kept, has].map((number) => amountText(key, number));
+    return [
+      `Resource "${name}" has a reservation of ${amount} but capacity of ${most}. ` +
+        'Expected capacity >= reservation.',
+    ];
+  });
+  return words.length === 0 ? undefined : `invalid Node Allocatable configuration. ${words.join(' ')}`;
+}
+
+function amountText(key: keyof Reserved, amount: number): string {
+  if (key === 'processes') return String(amount);
+  return key === 'cpuMillis' ? `${amount}m` : formatBytes(amount);
+}
+
+const FREE: CgroupBounds = {
+  cpuShares: 1_024,
+  cpuQuotaMicros: undefined,
+  memoryBytes: undefined,
+  processes: undefined,
+};
+
+/** Holds all pods together to what is not reserved; a bound of an earlier time is taken away. */
+export async function boundPods(
+  cgroups: Cgroups,
+  cgroupRoot: string,
+  capacity: NodeCapacity & Pick<Reserved, 'processes'>,
+  reserved: Reserved,
+): Promise<void> {
+  const { cpuMillis: cpu = 0, memoryBytes = 0, processes = 0 } = reserved;
+  const isFree = cpu + memoryBytes + processes === 0;
+  if (isFree && (await cgroups.boundsOf(cgroupRoot)) === undefined) return;
+  await cgroups.bound(cgroupRoot, {
+    ...FREE,
+    ...(cpu > 0 && { cpuShares: sharesOf(capacity.cpuMillis - cpu) }),
+    ...(memoryBytes > 0 && { memoryBytes: capacity.memoryBytes - memoryBytes }),
+    ...(processes > 0 && capacity.processes !== undefined && { processes: capacity.processes - processes }),
+  });
+}

@@ -1,0 +1,110 @@
+// What pods take of the node's disk: the layers their containers write to, their logs, their emptyDirs. A pod that
+// takes more than its limits say is evicted, in kubelet's words. Nothing is measured while no pod has such limits.
+import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
+import { addQuantities } from '../../../../schemas/quantity.ts';
+import { limitOf } from '../../../pod/amounts.ts';
+import type { Files } from '../../ports/machine.ts';
+import type { ContainerStats } from '../../ports/runtime.ts';
+import { containersOf } from '../pod/containers.ts';
+import { evict, isEnding } from '../pod/eviction.ts';
+import type { Roster } from '../pod/roster.ts';
+import { logFolderOf } from '../pod/sandbox.ts';
+import type { PodWorker } from '../pod/worker.ts';
+import { LABEL, type NodeScope } from '../scope.ts';
+
+const STORAGE = 'ephemeral-storage';
+
+export class StorageWatch {
+  private readonly node: NodeScope;
+  private readonly roster: Roster;
+
+  constructor(node: NodeScope, roster: Roster) {
+    this.node = node;
+    this.roster = roster;
+  }
+
+  /** Looks again and again until the agent stops. */
+  async run(): Promise<void> {
+    const { clock, limits, signal } = this.node;
+    while (!signal.aborted) {
+      await clock.sleep(limits.storageLookMs, signal);
+      if (signal.aborted) return;
+      await this.look().catch((error: unknown) => this.failed(error));
+    }
+  }
+
+  async look(): Promise<void> {
+    const limited = [...this.roster.workers()].filter(isWatched);
+    if (limited.length === 0) return;
+    const { runtime, cluster, node } = this.node;
+    const labels = { [LABEL.cluster]: cluster, [LABEL.node]: node };
+    const stats = await runtime.call((one) => one.listContainerStats({ labels }));
+    for (const worker of limited) {
+      // One pod that cannot be measured must not hide the others.
+      await this.lookAt(worker, stats).catch((error: unknown) => this.failed(error, worker.uid));
+    }
+  }
+
+  private async lookAt(worker: PodWorker, stats: readonly ContainerStats[]): Promise<void> {
+    const used = await storageOf(this.node.files, worker, stats);
+    const volumes = await worker.volumes.usage();
+    const volumeBytes = volumes.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
+    const problem = problemOf(worker.pod.spec!, used, volumeBytes);
+    if (problem !== undefined) evict(worker, problem);
+  }
+
+  private failed(error: unknown, pod?: string): void {
+    const { signal, trace } = this.node;
+    if (!signal.aborted)
+      trace.log('warn', 'failed to measure local storage usage', { pod, error: String(error) });
+  }
+}
+
+/** Bytes that each container has written to its own layer and to its log, by the container's name. */
+export async function storageOf(
+  files: Files,
+  worker: PodWorker,
+  stats: readonly ContainerStats[],
+): Promise<ReadonlyMap<string, number>> {
+  const used = new Map<string, number>();
+  for (const { labels, writableBytes } of stats) {
+    const name = labels[LABEL.container];
+    if (labels[LABEL.podUid] !== worker.uid || name === undefined) continue;
+    used.set(name, (used.get(name) ?? 0) + writableBytes);
+  }
+  for (const { name } of worker.containers) {
+    const folder = `${logFolderOf(worker.pod)}/${name}`;
+    for (const file of await files.list(folder)) {
+      const sizeBytes = (await files.sizeBytes(`${folder}/${file}`)) ?? 0;
+      used.set(name, (used.get(name) ?? 0) + sizeBytes);
+    }
+  }
+  return used;
+}
+
+/** Why the pod has to go, or undefined. */
+export function problemOf(
+  spec: PodSpec,
+  used: ReadonlyMap<string, number>,
+  volumeBytes: number,
+): string | undefined {
+  const total = [...used.values()].reduce((sum, bytes) => sum + bytes, volumeBytes);
+  const limits = spec.containers.map(({ resources }) => resources?.limits?.[STORAGE]);
+  const all = limits.filter((one) => one !== undefined);
+  const most = spec.containers.reduce((sum, container) => sum + limitOf(container, STORAGE), 0);
+  if (all.length > 0 && most > 0 && total > most) {
+    return `Pod ephemeral local storage usage exceeds the total limit of containers ${addQuantities(...all)}.`;
+  }
+  for (const container of containersOf(spec)) {
+    const limit = limitOf(container, STORAGE);
+    if (limit === 0 || (used.get(container.name) ?? 0) <= limit) continue;
+    const text = container.resources!.limits![STORAGE];
+    return `Container ${container.name} exceeded its local ephemeral storage limit "${text}".`;
+  }
+  return undefined;
+}
+
+/** Has limits, and has not begun to end. */
+function isWatched(worker: PodWorker): boolean {
+  return !isEnding(worker) && containersOf(worker.pod.spec).some((one) => limitOf(one, STORAGE) > 0);
+}

@@ -1,0 +1,126 @@
+// What this node and its containers use, measured only while somebody asks: two looks at the counters a moment apart
+// give the processor time in use. Whoever asks again soon gets the same answer; whoever asks meanwhile waits for it.
+import type { NodeUse } from '../../../../schemas/usage.ts';
+import type { ContainerStats } from '../../ports/runtime.ts';
+import type { Roster } from '../pod/roster.ts';
+import { LABEL, type NodeScope } from '../scope.ts';
+import { storageOf } from './storage.ts';
+
+/** Counters of the machine as a whole. */
+export interface MachineUse {
+  /** Processor time used since it started, of all processors together. */
+  readonly cpuNanos: number;
+  /** In use and not to be had back without asking. */
+  readonly memoryBytes: number;
+}
+
+interface Sample {
+  readonly at: number;
+  readonly containers: ReadonlyMap<string, ContainerStats>;
+  readonly machine: MachineUse | undefined;
+}
+
+type Storage = ReadonlyMap<string, ReadonlyMap<string, number>>;
+
+const NANOS_PER_MS = 1_000_000;
+
+export class UsageSampler {
+  private readonly node: NodeScope;
+  private readonly roster: Roster;
+  private readonly machineUse: () => Promise<MachineUse | undefined>;
+  private newest: Sample | undefined;
+  private answer: { readonly use: NodeUse; readonly until: number } | undefined;
+  private underWay: Promise<NodeUse> | undefined;
+
+  constructor(node: NodeScope, roster: Roster, machineUse: () => Promise<MachineUse | undefined>) {
+    this.node = node;
+    this.roster = roster;
+    this.machineUse = machineUse;
+  }
+
+  /** The use now, or as it was a few seconds ago. */
+  async now(): Promise<NodeUse> {
+    const { clock } = this.node;
+    if (this.answer && this.answer.until > clock.monotonic()) return this.answer.use;
+    this.underWay ??= this.measure().finally(() => {
+      this.underWay = undefined;
+    });
+    return this.underWay;
+  }
+
+  private async measure(): Promise<NodeUse> {
+    const { clock, limits, signal } = this.node;
+    const known = this.newest;
+    const isRecent = known !== undefined && clock.now() - known.at <= limits.usageRecentMs;
+    const first = isRecent ? known : await this.sample();
+    const waitMs = first.at + limits.usageWindowMs - clock.now();
+    if (waitMs > 0) await clock.sleep(waitMs, signal);
+    const second = await this.sample();
+    this.newest = second;
+    const use = useBetween(first, second, await this.storage(second));
+    this.answer = { use, until: clock.monotonic() + limits.usageCacheMs };
+    return use;
+  }
+
+  /** Bytes on the node's disk, by the pod's uid and the container's name. */
+  private async storage({ containers }: Sample): Promise<Storage> {
+    const stats = [...containers.values()];
+    const storage = new Map<string, ReadonlyMap<string, number>>();
+    for (const worker of this.roster.workers()) {
+      storage.set(worker.uid, await storageOf(this.node.files, worker, stats));
+    }
+    return storage;
+  }
+
+  private async sample(): Promise<Sample> {
+    const { runtime, clock, cluster, node } = this.node;
+    const labels = { [LABEL.cluster]: cluster, [LABEL.node]: node };
+    const [all, machine] = await Promise.all([
+      runtime.call((one) => one.listContainerStats({ labels })),
+      this.machineUse(),
+    ]);
+    return { at: clock.now(), containers: new Map(all.map((stats) => [stats.id, stats])), machine };
+  }
+}
+
+function useBetween(first: Sample, second: Sample, storage: Storage): NodeUse {
+  const windowMs = Math.max(1, second.at - first.at);
+  const pods = new Map<string, NodeUse['pods'][number]['containers']>();
+  let cpuNanoCores = 0;
+  let memoryBytes = 0;
+  for (const [id, stats] of second.containers) {
+    const uid = stats.labels[LABEL.podUid];
+    const name = stats.labels[LABEL.container];
+    // Of one that has ended a runtime may still tell what it wrote, and nothing else.
+    if (uid === undefined || name === undefined || stats.at === 0) continue;
+    const cpu = rate(first.containers.get(id), stats);
+    const storageBytes = storage.get(uid)?.get(name) ?? stats.writableBytes;
+    const use = { name, cpuNanoCores: cpu, memoryBytes: stats.memoryWorkingSetBytes, storageBytes };
+    pods.set(uid, [...(pods.get(uid) ?? []), use]);
+    cpuNanoCores += cpu;
+    memoryBytes += stats.memoryWorkingSetBytes;
+  }
+  if (first.machine && second.machine) {
+    const nanos = Math.max(0, second.machine.cpuNanos - first.machine.cpuNanos);
+    cpuNanoCores = Math.round((nanos / windowMs) * 1_000);
+    memoryBytes = second.machine.memoryBytes;
+  }
+  return {
+    at: second.at,
+    windowMs,
+    cpuNanoCores,
+    memoryBytes,
+    pods: [...pods].map(([uid, containers]) => ({ uid, containers: containers.sort(byName) })),
+  };
+}
+
+/** One that was not there at the first look: what the runtime makes of it. */
+function rate(before: ContainerStats | undefined, now: ContainerStats): number {
+  if (!before || now.at <= before.at) return now.cpuNanoCores;
+  const nanos = Math.max(0, now.cpuNanos - before.cpuNanos);
+  return Math.round((nanos / ((now.at - before.at) * NANOS_PER_MS)) * 1e9);
+}
+
+function byName(left: { name: string }, right: { name: string }): number {
+  return left.name < right.name ? -1 : 1;
+}

@@ -1,0 +1,89 @@
+// Passes on what the runtime announces to the pods it concerns. Announcements can be lost; after each (re)connection
+// and now and then everything is listed and compared, so nothing is ever missed for good. containerd may announce an
+// exit before anybody listens again, and list the container as running a moment longer: so it is soon asked again.
+import type { Timer } from '../../../../messaging/ports.ts';
+import type { Runtime } from '../../ports/runtime.ts';
+import type { Roster } from '../pod/roster.ts';
+import { type Remembered, remembered } from '../recovery/adoption.ts';
+import type { NodeScope } from '../scope.ts';
+
+export interface ListenOptions {
+  readonly node: NodeScope;
+  readonly runtime: Runtime;
+  readonly roster: Roster;
+  /** After a list: what the runtime has. */
+  readonly onListed: (all: Remembered) => void;
+}
+
+/** Ends when the agent stops. */
+export async function listen(options: ListenOptions): Promise<void> {
+  const { node, runtime, roster } = options;
+  const lists = new Lists(options);
+  while (!node.signal.aborted) {
+    try {
+      for await (const event of runtime.events(node.signal)) {
+        if (event.type === 'resync') lists.begin();
+        if (event.type !== 'exited') continue;
+        const owner = roster.owner(event.id);
+        owner?.containerExited(event.id);
+        owner?.sandboxExited(event.id);
+      }
+    } catch (error) {
+      node.trace.log('warn', 'the runtime event stream closed', { error: String(error) });
+    }
+    await node.clock.sleep(node.limits.runtimeFirstMs, node.signal);
+  }
+  lists.end();
+}
+
+/** Lists and compares: at once, then at growing intervals. */
+class Lists {
+  private readonly options: ListenOptions;
+  private next: Timer | undefined;
+
+  constructor(options: ListenOptions) {
+    this.options = options;
+  }
+
+  begin(): void {
+    this.end();
+    this.look(this.options.node.limits.runtimeFirstMs);
+  }
+
+  end(): void {
+    this.next?.cancel();
+  }
+
+  private look(waitMs: number): void {
+    const { clock, limits, signal, trace } = this.options.node;
+    if (signal.aborted) return;
+    compare(this.options).catch((error: unknown) => {
+      if (!signal.aborted)
+        trace.log('warn', "failed to list the runtime's containers", { error: String(error) });
+    });
+    this.next = clock.after(waitMs, () => this.look(Math.min(2 * waitMs, limits.relistMs)));
+  }
+}
+
+/**
+ * A container or sandbox that was thought to run, and does not, has exited unheard. What came to run while the list
+ * was on its way need not be in it.
+ */
+async function compare({ node, roster, onListed }: ListenOptions): Promise<void> {
+  const before = [...roster.workers()].map((worker) => ({
+    worker,
+    sandboxId: worker.state.context.sandbox?.id,
+    ids: [...worker.containers].filter(({ state }) => state.value === 'running').map(({ id }) => id!),
+  }));
+  const all = await remembered(node);
+  for (const { worker, sandboxId, ids } of before) {
+    const containers = all.containers.get(worker.uid) ?? [];
+    const running = new Set(containers.filter(({ state }) => state !== 'exited').map(({ id }) => id));
+    for (const id of ids) if (!running.has(id)) worker.containerExited(id);
+    if (sandboxId === undefined) continue;
+    const sandboxes = all.sandboxes.get(worker.uid) ?? [];
+    const isReady = sandboxes.some(({ id, state }) => id === sandboxId && state === 'ready');
+    if (!isReady) worker.sandboxExited(sandboxId);
+  }
+  onListed(all);
+}

@@ -1,0 +1,67 @@
+// What is asked of a built-in provisioner and cannot be had, in words for users. Pure.
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { Provision } from '../../volume/protocol.ts';
+import { LOCAL_PATH, LOOP } from './storage.ts';
+import { VolumeProblem } from './volumes.ts';
+
+/** Kubernetes' name for the parameter, which every provisioner knows, and the short one. */
+const FS_TYPE = ['csi.storage.k8s.io/fstype', 'fsType'];
+const FILE_SYSTEMS = ['ext4', 'xfs'];
+const PARAMETERS: Readonly<Record<string, readonly string[]>> = { [LOCAL_PATH]: [], [LOOP]: FS_TYPE };
+const MANY_NODES = ['ReadOnlyMany', 'ReadWriteMany'];
+
+/** Throws INVALID for what its provisioner does not give. */
+export function checkOrder(order: Provision): void {
+  const { provisioner, parameters, volumeMode, accessModes, sizeBytes, mountOptions = [] } = order;
+  if (order.from) throw invalid(`dataSource: ${provisioner} provisions only empty volumes`);
+  const known = PARAMETERS[provisioner] ?? [];
+  const strange = Object.keys(parameters).find((name) => !known.includes(name));
+  if (strange !== undefined) throw invalid(`parameters.${strange}: ${provisioner} has no such parameter`);
+  const fsType = fileSystemOf(parameters);
+  if (!FILE_SYSTEMS.includes(fsType)) {
+    const supported = FILE_SYSTEMS.map((one) => `"${one}"`).join(', ');
+    throw invalid(`parameters.fsType: Unsupported value: "${fsType}": supported values: ${supported}`);
+  }
+  if (volumeMode === 'Block' && provisioner === LOCAL_PATH) {
+    throw invalid(
+      `volumeMode: Unsupported value: "Block": ${LOCAL_PATH} provisions directories; use ${LOOP}`,
+    );
+  }
+  if (mountOptions.length > 0 && provisioner === LOCAL_PATH) {
+    const has = `StorageClass has mount options [${mountOptions.join(' ')}]`;
+    throw invalid(`Mount options are not supported by the provisioner but ${has}`);
+  }
+  const far = accessModes.find((mode) => MANY_NODES.includes(mode));
+  if (far !== undefined) {
+    throw invalid(`accessModes: Unsupported value: "${far}": the volume is local to one node`);
+  }
+  if (!Number.isSafeInteger(sizeBytes) || sizeBytes <= 0)
+    throw invalid('sizeBytes: must be greater than zero');
+}
+
+/** What the class asks for, or ext4. */
+export function fileSystemOf(parameters: Provision['parameters']): string {
+  return FS_TYPE.map((name) => parameters[name]).find(Boolean) ?? FILE_SYSTEMS[0]!;
+}
+
+function invalid(message: string): TroupeError {
+  return new TroupeError('INVALID', message);
+}
+
+export function unknownProvisioner(provisioner: string): TroupeError {
+  return new TroupeError('UNSERVED', `this node has no provisioner "${provisioner}"`);
+}
+
+/** In kubelet's words. */
+export function unknownDriver(name: string): VolumeProblem {
+  return new VolumeProblem(`driver name ${name} not found in the list of registered CSI drivers`);
+}
+
+/** In kubelet's words. */
+export function noOptions(): VolumeProblem {
+  return new VolumeProblem('Mount options are not supported for this volume type');
+}
+
+export function missingPath(path: string): VolumeProblem {
+  return new VolumeProblem(`path "${path}" does not exist`);
+}

@@ -1,0 +1,27 @@
+// The actor of a PodDisruptionBudget: its machine, events and status tied together for the kernel.
+
+import { disruptionBudgetKind } from '../../../schemas/disruption-budget.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { stateOf } from '../../kernel/store/record.ts';
+import { type BudgetContext, budgetStatus, verdictOn } from './budget.ts';
+import { observePods, WATCHES } from './budgets.ts';
+import { type BudgetClaim, BudgetEvent, type ClaimAnswer } from './events.ts';
+import { budgetMachine } from './machine.ts';
+
+export const PodDisruptionBudget = defineKind({
+  schema: disruptionBudgetKind,
+  machine: budgetMachine,
+  events: BudgetEvent,
+  watches: WATCHES,
+  observe: observePods,
+  status: budgetStatus,
+  // The record before the event decides, as it did for the machine.
+  answer: (event, record) => {
+    if (event.type !== 'budget.claim') return undefined;
+    const { free: _free, ...answer } = verdictOn(
+      event as unknown as BudgetClaim,
+      stateOf(record).context as BudgetContext,
+    );
+    return answer satisfies ClaimAnswer;
+  },
+});

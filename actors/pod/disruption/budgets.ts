@@ -1,0 +1,109 @@
+// Counts the pods that a PodDisruptionBudget selects, for its machine.
+import type { AnyEventObject } from 'xstate';
+import { idOfKey, keyOf } from '../../../messaging/identity.ts';
+import { findKind } from '../../../schemas/kinds.ts';
+import type { KubeObject, OwnerReference } from '../../../schemas/object.ts';
+import { orThrow } from '../../../schemas/or-throw.ts';
+import { controllerOf } from '../../../schemas/owner.ts';
+import { podKind } from '../../../schemas/pod/kind.ts';
+import { labelSelectorIn, NOTHING, type Selector, selectorOf } from '../../../schemas/selector.ts';
+import { deploymentKind } from '../../../schemas/workload/deployment.ts';
+import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
+import { replicationControllerKind } from '../../../schemas/workload/replication-controller.ts';
+import { statefulSetKind } from '../../../schemas/workload/stateful-set.ts';
+import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
+import { summarize, ViewIndex } from '../../kernel/dispatch/view-index.ts';
+import type { SelectorWatch, Watch } from '../../kernel/dispatch/watch.ts';
+import type { View } from '../../kernel/store/view.ts';
+import { type BudgetContext, type Controller, expectedOf } from './budget.ts';
+import type { Counted } from './events.ts';
+
+interface KnownPod {
+  readonly name: string;
+  readonly uid: string;
+  readonly labels: Readonly<Record<string, string>>;
+  readonly isEnding: boolean;
+  readonly isReady: boolean;
+  readonly controller: OwnerReference | undefined;
+}
+
+const podSummary = summarize(({ record }) => podOf(record.object));
+const scaleSummary = summarize(({ record: { object } }) => ({
+  uid: object.metadata.uid,
+  controller: controllerOf(object),
+  replicas: object.spec?.replicas,
+}));
+const byNamespace = new ViewIndex('poddisruptionbudgets', ({ key }) => [idOfKey(key).namespace]);
+const pods: SelectorWatch = { kind: podKind, selector: selectorIn, summary: podSummary };
+
+export const WATCHES: readonly Watch[] = [
+  pods,
+  ...[deploymentKind, replicaSetKind, replicationControllerKind, statefulSetKind].map(
+    (kind): Watch => ({
+      kind,
+      summary: scaleSummary,
+      actors: ({ metadata }, { view }) => [...byNamespace.get(view, metadata.namespace).keys()].map(idOfKey),
+    }),
+  ),
+];
+
+export function observePods({
+  self,
+  context: { object },
+  view,
+  watched,
+}: ObserveScope<BudgetContext>): AnyEventObject {
+  const selected = watched(pods).map(podSummary);
+  const staying = selected.filter(({ isEnding }) => !isEnding);
+  const healthy = staying.filter(({ isReady }) => isReady).map(({ name }) => name);
+  const controlled = selected.map(({ name, controller }) => ({
+    name,
+    controller: controller && scaleOf(view, self.namespace, controller),
+  }));
+  const counted: Counted = {
+    generation: object.metadata.generation ?? 1,
+    revision: view.revision,
+    ...expectedOf(object.spec ?? {}, controlled),
+    present: Object.fromEntries(staying.map(({ name, uid }) => [name, uid])),
+    healthy: healthy.sort(),
+  };
+  return { type: 'budget.counted', counted };
+}
+
+/**
+ * The controller that sets the number of pods. For a ReplicaSet of a Deployment that is the Deployment. The search
+ * stops one level up, because owner references can form a cycle.
+ */
+function scaleOf(
+  view: View,
+  namespace: string,
+  { kind, name, uid }: OwnerReference,
+  isAbove = false,
+): Controller {
+  const plural = findKind(kind)?.plural;
+  const entry = plural && view.get(keyOf({ plural, namespace, name }));
+  const owner = entry ? scaleSummary(entry) : undefined;
+  if (owner?.uid !== uid) return { uid, replicas: undefined };
+  if (owner.controller && !isAbove) return scaleOf(view, namespace, owner.controller, true);
+  return { uid, replicas: typeof owner.replicas === 'number' ? owner.replicas : undefined };
+}
+
+export function isPodReady({ status }: Pick<KubeObject, 'status'>): boolean {
+  const { conditions = [] } = (status ?? {}) as { conditions?: { type: string; status: string }[] };
+  return conditions.some((condition) => condition.type === 'Ready' && condition.status === 'True');
+}
+
+function podOf(pod: KubeObject): KnownPod {
+  const { name, uid = '', labels = {}, deletionTimestamp } = pod.metadata;
+  const isEnding = deletionTimestamp !== undefined;
+  return { name, uid, labels, isEnding, isReady: isPodReady(pod), controller: controllerOf(pod) };
+}
+
+/** A selector that cannot be read selects nothing; the rules keep such a one out. */
+export function selectorIn(object: Pick<KubeObject, 'spec'>): Selector {
+  try {
+    return orThrow(selectorOf(labelSelectorIn(object)));
+  } catch {
+    return NOTHING;
+  }
+}

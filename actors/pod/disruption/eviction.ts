@@ -1,0 +1,163 @@
+// The verb `evict` of pods: a pod is asked to leave, which its disruption budget may refuse. The budget is asked first
+// and grants by its own commit; then the pod is told. Repeating it does no harm: a pod is granted to leave once.
+
+import { type ActorId, keyOf } from '../../../messaging/identity.ts';
+import { wasApplied } from '../../../messaging/outcome.ts';
+import { checkedOptions, deleteOptionsOf, type Options } from '../../../messaging/verb-options.ts';
+import { TroupeError } from '../../../schemas/errors.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+import { matches } from '../../../schemas/selector.ts';
+import { settleRefusal } from '../../kernel/api/refusals.ts';
+import { notFound } from '../../kernel/api/verbs.ts';
+import type { OwnVerb, VerbHost } from '../../kernel/registry/definition.ts';
+import { decodeRecord, objectRevisionOf, stateOf } from '../../kernel/store/record.ts';
+import { type BudgetContext, verdictOn } from './budget.ts';
+import { isPodReady, selectorIn } from './budgets.ts';
+import type { ClaimAnswer } from './events.ts';
+
+interface DeleteOptions {
+  readonly gracePeriodSeconds?: number;
+  readonly preconditions?: { readonly uid?: string; readonly resourceVersion?: string };
+  readonly dryRun: boolean;
+}
+
+const VIOLATES = "Cannot evict pod as it would violate the pod's disruption budget.";
+const BUDGETS = 'poddisruptionbudgets';
+
+/** The body is a `policy/v1` Eviction, or nothing. Errors: `TOO_MANY_REQUESTS` when the budget refuses. */
+export const evictPod: OwnVerb = async (id, given, host, request) => {
+  await evict(id, given, host, request)
+    .catch((error: unknown) => settleRefusal(host.router, id, 'pod.evict', request, error))
+    .catch((error: unknown) => {
+      if (!wasApplied(error)) throw error;
+    });
+  return { apiVersion: 'v1', kind: 'Status', metadata: {}, status: 'Success', code: 201 };
+};
+
+const evict: OwnVerb = async (id, given, host, { options: header, ...sender }) => {
+  const options = optionsOf(id, given, header);
+  const { pod, revision } = await podAt(id, host);
+  checkPreconditions(options, id, pod, revision);
+  if (isBudgeted(pod)) await claim(id, pod, host, options.dryRun);
+  if (options.dryRun) return;
+  const { gracePeriodSeconds: graceSeconds } = options;
+  const event = {
+    type: 'pod.evict',
+    uid: pod.metadata.uid,
+    reason: 'EvictionByEvictionAPI',
+    message: 'Eviction API: evicting',
+    ...(graceSeconds === undefined ? {} : { graceSeconds }),
+  };
+  await host.router.ask(id, event, { ...sender, from: 'api' });
+};
+
+function optionsOf({ name, namespace }: ActorId, given: unknown, header: Options | undefined): DeleteOptions {
+  const body = (given ?? {}) as {
+    kind?: string;
+    metadata?: KubeObject['metadata'];
+    deleteOptions?: DeleteOptions;
+  };
+  if (typeof body !== 'object' || (body.kind !== undefined && body.kind !== 'Eviction')) {
+    throw new TroupeError('BAD_REQUEST', 'the body of the request must be an Eviction of policy/v1');
+  }
+  const { metadata } = body;
+  const isOther = (said: string | undefined, real: string) => said !== undefined && said !== real;
+  if (isOther(metadata?.name, name) || isOther(metadata?.namespace, namespace)) {
+    throw new TroupeError('BAD_REQUEST', 'name in URL does not match name in Eviction object');
+  }
+  checkedOptions('Eviction', body, ['apiVersion', 'kind', 'metadata', 'deleteOptions']);
+  const options = deleteOptionsOf(body.deleteOptions, header);
+  if ((options.propagationPolicy ?? 'Background') !== 'Background') {
+    throw new TroupeError('BAD_REQUEST', 'an eviction supports only the propagationPolicy "Background"');
+  }
+  const grace = (options as DeleteOptions).gracePeriodSeconds;
+  if (grace !== undefined && !(Number.isSafeInteger(grace) && grace >= 0)) {
+    const path = 'deleteOptions.gracePeriodSeconds';
+    throw new TroupeError(
+      'INVALID',
+      `${path}: Invalid value: ${JSON.stringify(grace)}: must be greater than or equal to 0`,
+    );
+  }
+  return options;
+}
+
+async function podAt(id: ActorId, host: VerbHost): Promise<{ pod: KubeObject; revision: number }> {
+  const entry = await host.bucket.get(keyOf(id));
+  if (entry?.operation !== 'put') throw notFound(id);
+  const record = decodeRecord(entry.value, entry.key);
+  return { pod: record.object, revision: objectRevisionOf({ record, revision: entry.revision }) };
+}
+
+function checkPreconditions(
+  { preconditions = {} }: DeleteOptions,
+  { name, plural }: ActorId,
+  { metadata }: KubeObject,
+  revision: number,
+): void {
+  const { uid, resourceVersion } = preconditions;
+  const isOther = uid !== undefined && uid !== metadata.uid;
+  if (!isOther && (resourceVersion === undefined || resourceVersion === String(revision))) return;
+  const what = isOther
+    ? `UID in precondition: ${uid}, UID in object meta: ${metadata.uid}`
+    : `ResourceVersion in precondition: ${resourceVersion}, ResourceVersion in object meta: ${revision}`;
+  throw new TroupeError('CONFLICT', `Operation cannot be fulfilled on ${plural} "${name}": ${what}`);
+}
+
+/** One that waits, has ended or is leaving is missed by nobody. */
+function isBudgeted({ metadata, status }: KubeObject): boolean {
+  const { phase = 'Pending' } = (status ?? {}) as { phase?: string };
+  return (
+    metadata.deletionTimestamp === undefined &&
+    phase !== 'Pending' &&
+    !['Succeeded', 'Failed'].includes(phase)
+  );
+}
+
+async function claim(id: ActorId, pod: KubeObject, host: VerbHost, isDryRun: boolean): Promise<void> {
+  const budget = await budgetOf(id, pod, host);
+  if (!budget) return;
+  const { name, namespace } = budget.metadata;
+  const asked = { pod: id.name, uid: pod.metadata.uid!, ready: isPodReady(pod) };
+  const budgetId = { plural: BUDGETS, namespace: namespace!, name };
+  const answer = isDryRun
+    ? await verdictNow(budgetId, asked, host)
+    : ((await host.router.ask(budgetId, { type: 'budget.claim', ...asked }, { from: 'host' }))
+        .value as ClaimAnswer);
+  if (answer.granted) return;
+  if (answer.forbidden) throw new TroupeError('FORBIDDEN', answer.cause ?? VIOLATES);
+  const causes = [{ reason: 'DisruptionBudget', message: answer.cause ?? '', field: '' }];
+  const { retryAfterSeconds } = answer;
+  const details = { causes, ...(retryAfterSeconds === undefined ? {} : { retryAfterSeconds }) };
+  throw new TroupeError('TOO_MANY_REQUESTS', VIOLATES, { details });
+}
+
+async function verdictNow(
+  id: ActorId,
+  asked: Parameters<typeof verdictOn>[0],
+  { bucket }: VerbHost,
+): Promise<ClaimAnswer> {
+  const entry = await bucket.get(keyOf(id));
+  if (entry?.operation !== 'put') return { granted: true };
+  const { context } = stateOf(decodeRecord(entry.value, entry.key));
+  return verdictOn(asked, context as BudgetContext);
+}
+
+/** The one budget that selects the pod, as of now. */
+async function budgetOf(
+  { namespace }: ActorId,
+  { metadata }: KubeObject,
+  { view, bucket }: VerbHost,
+): Promise<KubeObject | undefined> {
+  await view.reach(await bucket.lastRevision());
+  const found: KubeObject[] = [];
+  for (const seen of view.all(BUDGETS)) {
+    const { object } = seen.record;
+    if (object.metadata.namespace === namespace && matches(selectorIn(object), metadata.labels))
+      found.push(object);
+  }
+  if (found.length > 1) {
+    const why = 'which the eviction subresource does not support.';
+    throw new TroupeError('INTERNAL', `This pod has more than one PodDisruptionBudget, ${why}`);
+  }
+  return found[0];
+}

@@ -1,0 +1,16 @@
+// Which nodes can announce the address of a load balancer.
+
+import { NO_BALANCING, type NodeStatus } from '../../../schemas/node.ts';
+import { summarize } from '../../kernel/dispatch/view-index.ts';
+import { isPodReady } from '../../pod/disruption/budgets.ts';
+
+/** On nodes that are to be left out, as in Kubernetes. */
+const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';
+
+/** A cordoned node keeps its addresses: nothing is wrong with it. */
+export const mayAnnounce = summarize(({ record: { object: node } }): boolean => {
+  const { labels, deletionTimestamp } = node.metadata;
+  const { conditions = [] } = (node.status ?? {}) as NodeStatus;
+  const isUnable = conditions.some(({ type, status }) => type === NO_BALANCING && status === 'True');
+  return deletionTimestamp === undefined && labels?.[EXCLUDED] === undefined && !isUnable && isPodReady(node);
+});

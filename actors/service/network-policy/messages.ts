@@ -1,0 +1,32 @@
+// The messages of NetworkPolicies and quotas, for the generated reference.
+
+import { QuotaRelease, QuotaReserve, ReserveAnswer } from '../../admission/quota/events.ts';
+import type { MessageRow } from '../../messages.ts';
+import { NodePolicies } from './protocol.ts';
+
+const toQuota = 'troupe.<cluster>.mail.<shard>.resourcequotas.<namespace>.<name>';
+
+export const POLICY_NODE_MESSAGES: readonly MessageRow[] = [
+  {
+    subject: 'troupe.<cluster>.node.<node>.policies.changed',
+    from: 'host',
+    about: "The node's NetworkPolicy rules may have changed.",
+  },
+  {
+    subject: 'troupe.<cluster>.from.<node>.policies',
+    from: 'agent',
+    about: "Request the node's NetworkPolicy rules from any host.",
+    answer: NodePolicies,
+  },
+];
+
+export const POLICY_MAIL_MESSAGES: readonly MessageRow[] = [
+  {
+    subject: toQuota,
+    from: 'admission',
+    about: 'Reserve usage for a write.',
+    body: QuotaReserve,
+    answer: ReserveAnswer,
+  },
+  { subject: toQuota, from: 'admission', about: 'The write has finished.', body: QuotaRelease },
+];

@@ -1,0 +1,33 @@
+// The actor of a DaemonSet: its plan, effects and status tied together for the kernel.
+
+import { type DaemonSet as Daemons, daemonSetKind } from '../../../schemas/workload/daemon-set.ts';
+import type { State } from '../../kernel/activation/step.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
+import type { PerformEffect } from '../../kernel/registry/definition.ts';
+import { end, makePods } from '../pods.ts';
+import { UpkeepTold } from '../revisioned-set/events.ts';
+import { upkeepMachine, upkeepUpgrade } from '../revisioned-set/machine.ts';
+import { adoption, OWNS } from '../revisioned-set/observe.ts';
+import { nodeChanges, observePods } from './observe.ts';
+import { strategy } from './plan.ts';
+import { podOn } from './pod.ts';
+import { daemonStatus } from './status.ts';
+
+/** `pods`: the node of each, by its name. */
+const make: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
+  const bodyOf = (name: string) => podOn(scope.object as Daemons, name, pods[name]!);
+  const unmade = await makePods(Object.keys(pods), bodyOf, scope);
+  return unmade && { type: 'pods.unmade', ...unmade };
+};
+
+export const DaemonSet = defineKind({
+  schema: daemonSetKind,
+  machine: upkeepMachine(strategy),
+  events: UpkeepTold,
+  owns: OWNS,
+  watches: [adoption.orphans, nodeChanges],
+  observe: observePods,
+  upgrades: [upkeepUpgrade(strategy)],
+  effects: { createPods: make, deletePods: end },
+  status: (state: State) => daemonStatus(state),
+});

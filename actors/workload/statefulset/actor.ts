@@ -1,0 +1,28 @@
+// The actor of a StatefulSet: its plan, effects and status tied together for the kernel.
+
+import { statefulSetKind } from '../../../schemas/workload/stateful-set.ts';
+import type { State } from '../../kernel/activation/step.ts';
+import { defineKind } from '../../kernel/registry/define-kind.ts';
+import { limitReplicas } from '../limits.ts';
+import { UpkeepTold } from '../revisioned-set/events.ts';
+import { upkeepMachine, upkeepUpgrade } from '../revisioned-set/machine.ts';
+import { adoption, OWNS } from '../revisioned-set/observe.ts';
+import { scale } from '../scale.ts';
+import { statefulEffects } from './effects.ts';
+import { observePods } from './observe.ts';
+import { strategy } from './plan.ts';
+import { statefulStatus } from './status.ts';
+
+export const StatefulSet = defineKind({
+  schema: statefulSetKind,
+  machine: upkeepMachine(strategy),
+  events: UpkeepTold,
+  owns: OWNS,
+  watches: [adoption.orphans],
+  observe: observePods,
+  upgrades: [upkeepUpgrade(strategy)],
+  effects: statefulEffects,
+  status: (state: State) => statefulStatus(state),
+  verbs: { scale },
+  checkLimits: limitReplicas(statefulSetKind),
+});

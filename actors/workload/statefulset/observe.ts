@@ -1,0 +1,56 @@
+// Gives the machine of a StatefulSet its pods, once their claims have the owners that the retention policy calls for.
+// No pod is deleted before that.
+
+import { idOfKey } from '../../../messaging/identity.ts';
+import type { OwnerReference } from '../../../schemas/object.ts';
+import { podKind } from '../../../schemas/pod/kind.ts';
+import { sameJson } from '../../../schemas/same-json.ts';
+import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
+import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
+import { outdated, patchMetadata, type Write } from '../../kernel/dispatch/writes.ts';
+import type { View } from '../../kernel/store/view.ts';
+import { claimKey } from '../../volume/uses.ts';
+import type { PodSeen } from '../revisioned-set/events.ts';
+import { adoption, type Observed, podSummary, podsAndHistory } from '../revisioned-set/observe.ts';
+import type { UpkeepContext } from '../revisioned-set/plan.ts';
+import { strategy } from './plan.ts';
+import { claimsFor, ordinalOf } from './pod.ts';
+
+export function observePods(scope: ObserveScope<UpkeepContext>): Observed {
+  const set = scope.context.object as StatefulSet;
+  const hasOrdinal = ({ name }: { readonly name: string }) => ordinalOf(set, name) !== undefined;
+  const owned = scope.owned(podKind);
+  const pods = owned.map((entry) => podSummary(entry).seen).filter(hasOrdinal);
+  return (
+    adoption.observe(scope, owned, ({ key }) => hasOrdinal(idOfKey(key))) ??
+    outdated(pods.flatMap((pod) => claimPatches(set, pod, scope.view))) ??
+    podsAndHistory(scope, strategy, { pods })
+  );
+}
+
+function claimPatches(set: StatefulSet, pod: PodSeen, view: View): Write[] {
+  const owner = ownerFor(set, pod);
+  return claimsFor(set, pod.name).flatMap(({ metadata }) => {
+    const entry = view.get(claimKey(metadata.namespace, metadata.name));
+    const { ownerReferences: before = [], deletionTimestamp } = entry?.record.object.metadata ?? {};
+    const others = before.filter(({ kind, uid }) => uid !== set.metadata.uid && kind !== 'Pod');
+    const ownerReferences = owner ? [...others, owner] : others;
+    if (!entry || deletionTimestamp !== undefined || sameJson(ownerReferences, before)) return [];
+    return [patchMetadata(entry, { ownerReferences })];
+  });
+}
+
+/** Who takes the claims of this pod along; undefined: they stay. */
+function ownerFor(
+  { apiVersion, kind, metadata, spec }: StatefulSet,
+  pod: PodSeen,
+): OwnerReference | undefined {
+  const { replicas = 1, ordinals, persistentVolumeClaimRetentionPolicy: policy } = spec!;
+  const index = ordinalOf({ metadata }, pod.name)! - (ordinals?.start ?? 0);
+  const isSurplus = index < 0 || index >= replicas;
+  if (isSurplus && policy?.whenScaled === 'Delete') {
+    return { apiVersion: 'v1', kind: 'Pod', name: pod.name, uid: pod.uid };
+  }
+  if (policy?.whenDeleted !== 'Delete') return undefined;
+  return { apiVersion, kind, name: metadata.name, uid: metadata.uid! };
+}

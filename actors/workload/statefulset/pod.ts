@@ -1,0 +1,44 @@
+// The pods of a StatefulSet and their claims: what they are called, and how each knows which one it is. Pure.
+import type { KubeObject } from '../../../schemas/object.ts';
+import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
+import { withClaims } from '../../../schemas/workload/stateful-rules.ts';
+import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
+import { podOf } from '../pods.ts';
+import { hashLabel } from '../revisioned-set/hash.ts';
+import type { Asked } from './plan.ts';
+
+const NAME_LABEL = 'statefulset.kubernetes.io/pod-name';
+const INDEX_LABEL = 'apps.kubernetes.io/pod-index';
+
+/** The number in the name of a pod; undefined for one that is none of the set's. */
+export function ordinalOf({ metadata }: Pick<KubeObject, 'metadata'>, pod: string): number | undefined {
+  const end = pod.startsWith(`${metadata.name}-`) ? pod.slice(metadata.name.length + 1) : '';
+  return /^(0|[1-9]\d*)$/.test(end) ? Number(end) : undefined;
+}
+
+export function podNamed(set: StatefulSet, name: string, { template }: Asked): KubeObject {
+  const spec = { ...set.spec!, ...(template && { template }) };
+  const identity = { [NAME_LABEL]: name, [INDEX_LABEL]: String(ordinalOf(set, name)) };
+  const labels = { ...hashLabel(set as KubeObject, template), ...identity };
+  const pod = podOf(set as KubeObject, name, spec.template, labels);
+  const own = { hostname: name, ...(spec.serviceName && { subdomain: spec.serviceName }) };
+  return { ...pod, spec: { ...withClaims(spec, (claim) => `${claim}-${name}`).spec, ...own } };
+}
+
+/** What a pod of this name stores in: made before it, and there when it comes back. */
+export function claimsFor({ metadata, spec }: StatefulSet, pod: string): VolumeClaim[] {
+  return (spec!.volumeClaimTemplates ?? []).map((template) => {
+    const { name, labels, annotations } = template.metadata ?? {};
+    return {
+      apiVersion: 'v1',
+      kind: 'PersistentVolumeClaim',
+      metadata: {
+        name: `${name}-${pod}`,
+        namespace: metadata.namespace,
+        labels: { ...labels, ...spec!.selector?.matchLabels },
+        ...(annotations && { annotations }),
+      },
+      spec: template.spec,
+    };
+  });
+}

@@ -1,0 +1,27 @@
+// What users see of a StatefulSet. Pure.
+import type { StatefulSetStatus } from '../../../schemas/workload/stateful-set.ts';
+import type { State } from '../../kernel/activation/step.ts';
+import { templateHash } from '../revisioned-set/hash.ts';
+import type { StatefulContext } from './plan.ts';
+
+export function statefulStatus({ context }: State<StatefulContext>): StatefulSetStatus {
+  const { object, current, tally, generation } = context;
+  const { replicas, available: availableReplicas } = tally;
+  const named = (hash: string) => `${object.metadata.name}-${hash}`;
+  const counts = {
+    observedGeneration: generation,
+    readyReplicas: tally.ready,
+    currentReplicas: tally.current,
+    updatedReplicas: tally.updated,
+  };
+  return {
+    replicas,
+    availableReplicas,
+    // As in Kubernetes these are left out when they are none.
+    ...Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0)),
+    ...(current && {
+      currentRevision: named(templateHash(object, current)),
+      updateRevision: named(templateHash(object)),
+    }),
+  };
+}

@@ -1,0 +1,315 @@
+// What a node may say, by whom the subject says it is: its own Node and pods, what those refer to, and nothing else, in
+// Kubernetes' words.
+
+import { ANNOUNCED_BY_NODES, TOLD_BY_NODES } from '../../../actors/access/node-authorizer/rules.ts';
+import { FACT_MESSAGES } from '../../../actors/fact-messages.ts';
+import { MAIL_MESSAGES } from '../../../actors/messages.ts';
+import { decode, encode, HEADER } from '../../../messaging/envelope.ts';
+import { type ActorId, shardOf } from '../../../messaging/identity.ts';
+import { subjectsOf } from '../../../messaging/subjects.ts';
+import { KernelWorld, podNamed } from '../../support/kernel-world.ts';
+import { claim, podUsing, volume } from '../../support/storage-world.ts';
+
+const subjects = subjectsOf('spec');
+const pod = (name: string): ActorId => ({ plural: 'pods', namespace: 'default', name });
+const secret = (name: string): ActorId => ({ plural: 'secrets', namespace: 'default', name });
+const service = (name: string): ActorId => ({ plural: 'services', namespace: 'default', name });
+const nodeId = (name: string): ActorId => ({ plural: 'nodes', namespace: '', name });
+
+function secretNamed(name: string) {
+  return { apiVersion: 'v1', kind: 'Secret', metadata: { name }, stringData: { word: `of-${name}` } };
+}
+
+const uses = (name: string, nodeName: string) => ({
+  nodeName,
+  containers: [
+    {
+      name: 'main',
+      image: 'nginx',
+      env: [{ name: 'WORD', valueFrom: { secretKeyRef: { name, key: 'word' } } }],
+    },
+  ],
+});
+
+/** Two nodes, each with one pod and one secret of that pod. */
+async function started() {
+  const world = new KernelWorld();
+  const { kernel } = await world.host('h1');
+  const agents = { n1: await world.agent('n1'), n2: await world.agent('n2') };
+  const client = world.client();
+  for (const [name, node] of [
+    ['mine', 'n1'],
+    ['theirs', 'n2'],
+  ] as const) {
+    await world.clock.until(client.create(secretNamed(name)));
+    await world.clock.until(client.create(podNamed(name, uses(name, node))));
+    const bound = client.pod(`default/${name}`).until((one) => one.spec?.nodeName === node);
+    await world.clock.until(bound);
+  }
+  const bus = world.network.bus('machine');
+  const say = async (subject: string, body?: unknown, headers: Record<string, string> = {}) => {
+    const data = body === undefined ? new Uint8Array(0) : encode(body);
+    const answer = await world.clock.until(bus.request(subject, data, { timeoutMs: 30_000, headers }));
+    return decode(answer.data) as any;
+  };
+  const asks = (node: string, verb: string, id: ActorId, body?: unknown, options: object = {}) =>
+    say(subjects.fromNode(node).api(verb, id), body, { [HEADER.options]: JSON.stringify(options) });
+  const tells = (node: string, id: ActorId, event: object, headers: Record<string, string> = {}) =>
+    say(subjects.fromNode(node).mail(shardOf(id, 64), id), event, headers);
+  return { world, kernel, client, agents, asks, tells, say };
+}
+
+let scene: Awaited<ReturnType<typeof started>>;
+beforeAll(async () => {
+  scene = await started();
+});
+
+test.each([
+  ['its own Node', 'get', nodeId('n1'), undefined, {}],
+  ['another Node, to have routes to it', 'get', nodeId('n2'), undefined, {}],
+  ['its own pod', 'get', pod('mine'), undefined, {}],
+  ['the pods bound to it', 'list', pod(''), undefined, { fieldSelector: 'spec.nodeName=n1' }],
+  ['a secret that its pod refers to', 'get', secret('mine'), undefined, {}],
+  ['all Services', 'list', { plural: 'services', namespace: '', name: '' }, undefined, {}],
+  ['all EndpointSlices', 'list', { plural: 'endpointslices', namespace: '', name: '' }, undefined, {}],
+  ['the apply of its own Node', 'apply', nodeId('n1'), { metadata: { labels: { zone: 'a' } } }, {}],
+] as const)('a node may: %s', async (_what, verb, id, body, options) => {
+  const answer = await scene.asks('n1', verb, id, body && { ...object('Node', 'n1'), ...body }, options);
+  expect(answer).not.toHaveProperty('status', 'Failure');
+  expect(answer.kind).toMatch(/^(Node|Pod|PodList|Secret|ServiceList|EndpointSliceList)$/);
+});
+
+test('a node may read the Secrets for the driver of a volume that its pod uses, and those of no other volume', async () => {
+  const { world, client, asks } = scene;
+  for (const [name, node] of [
+    ['ours', 'n1'],
+    ['others', 'n2'],
+  ] as const) {
+    await world.clock.until(client.create(secretNamed(`key-of-${name}`)));
+    const nodeStageSecretRef = { name: `key-of-${name}`, namespace: 'default' };
+    const csi = { driver: 'd', volumeHandle: name, nodeStageSecretRef };
+    await world.clock.until(client.create(volume(name, '1Gi', { hostPath: undefined, csi })));
+    await world.clock.until(client.create(claim(name, '1Gi', { volumeName: name })));
+    await world.clock.advance(1_000);
+    await world.clock.until(client.create(podUsing(`with-${name}`, [name], { nodeName: node })));
+  }
+  expect(await asks('n1', 'get', secret('key-of-ours'))).toMatchObject({ kind: 'Secret' });
+  expect(await asks('n1', 'get', secret('key-of-others'))).toMatchObject({ reason: 'Forbidden' });
+});
+
+function object(kind: string, name: string) {
+  return { apiVersion: 'v1', kind, metadata: { name } };
+}
+
+const user = 'User "system:node:n1" cannot';
+const here = 'in API group "" in the namespace "default"';
+const related = "no relationship found between node 'n1' and this object";
+
+test.each([
+  [
+    'get',
+    secret('theirs'),
+    {},
+    `secrets "theirs" is forbidden: ${user} get resource "secrets" ${here}: ${related}`,
+  ],
+  [
+    'get',
+    secret('none'),
+    {},
+    `secrets "none" is forbidden: ${user} get resource "secrets" ${here}: ${related}`,
+  ],
+  [
+    'list',
+    secret(''),
+    {},
+    `secrets is forbidden: ${user} list resource "secrets" ${here}: can only read individual resources of this type`,
+  ],
+  [
+    'get',
+    secret('mine'),
+    { resourceVersion: '1' },
+    `secrets "mine" is forbidden: ${user} get resource "secrets" ${here}: can only read the current version`,
+  ],
+  ['delete', secret('mine'), {}, `secrets "mine" is forbidden: ${user} delete resource "secrets" ${here}`],
+  ['get', pod('theirs'), {}, `pods "theirs" is forbidden: ${user} get resource "pods" ${here}: ${related}`],
+  [
+    'list',
+    pod(''),
+    { fieldSelector: 'spec.nodeName=n2' },
+    `pods is forbidden: ${user} list resource "pods" ${here}: can only list/watch pods with spec.nodeName field selector`,
+  ],
+  ['delete', service('web'), {}, `services "web" is forbidden: ${user} delete resource "services" ${here}`],
+  ['usage', pod('mine'), {}, `pods "mine" is forbidden: ${user} usage resource "pods" ${here}`],
+  ['delete', pod('mine'), {}, `pods "mine" is forbidden: ${user} delete resource "pods" ${here}`],
+  [
+    'delete',
+    nodeId('n1'),
+    {},
+    `nodes "n1" is forbidden: ${user} delete resource "nodes" in API group "" at the cluster scope`,
+  ],
+  [
+    'list',
+    { plural: 'namespaces', namespace: '', name: '' },
+    {},
+    `namespaces is forbidden: ${user} list resource "namespaces" in API group "" at the cluster scope`,
+  ],
+] as const)('a node may not: %s of %j', async (verb, id, options, message) => {
+  const answer = await scene.asks('n1', verb, id, undefined, options);
+  expect(answer.message ?? answer).toBe(message);
+  expect(answer).toMatchObject({ status: 'Failure', reason: 'Forbidden', code: 403 });
+});
+
+test.each([
+  [nodeId('n2'), {}, 'nodes "n2" is forbidden: node "n1" is not allowed to modify node "n2"'],
+  [
+    nodeId('n1'),
+    {
+      metadata: {
+        name: 'n1',
+        labels: { 'node-restriction.kubernetes.io/pci': 'yes', 'kubernetes.io/os': 'linux' },
+      },
+    },
+    'nodes "n1" is forbidden: node "n1" is not allowed to set the following labels: node-restriction.kubernetes.io/pci',
+  ],
+  [
+    nodeId('n1'),
+    { spec: { taints: [{ key: 'a', effect: 'NoSchedule' }] } },
+    'nodes "n1" is forbidden: node "n1" is not allowed to modify taints',
+  ],
+] as const)('a node may not apply %j with %j', async (id, more, message) => {
+  const answer = await scene.asks('n1', 'apply', id, { ...object('Node', id.name), ...more });
+  expect(answer.message).toBe(message);
+});
+
+/** One that is not there: whoever is its own is deleted. */
+const OWNER = { apiVersion: 'v1', kind: 'Namespace', name: 'none', uid: 'none' };
+
+test.each([
+  [{ spec: { podCIDR: '10.244.1.0/24' } }, 'modify podCIDR'],
+  [{ spec: null }, 'modify podCIDR'],
+  [{ spec: { taints: null } }, 'modify taints'],
+  [{ spec: { taints: [] } }, 'modify taints'],
+  [{ metadata: { ownerReferences: [OWNER] } }, 'modify ownerReferences'],
+  [{ metadata: { labels: null } }, 'set the following labels: node-restriction.kubernetes.io/zone'],
+] as const)('a node may not patch itself with %j', async (patch, what) => {
+  const { asks, client, world } = scene;
+  const labels = { 'node-restriction.kubernetes.io/zone': 'secure' };
+  const taints = [{ key: 'a', effect: 'PreferNoSchedule' }];
+  await world.clock.until(client.patch('nodes', 'n1', { metadata: { labels }, spec: { taints } }));
+  const before = await world.clock.until(client.get('nodes', 'n1'));
+  const answer = await asks('n1', 'patch', nodeId('n1'), patch);
+  expect(answer.message).toBe(`nodes "n1" is forbidden: node "n1" is not allowed to ${what}`);
+  expect(await world.clock.until(client.get('nodes', 'n1'))).toMatchObject({
+    metadata: { labels: before.metadata.labels },
+    spec: before.spec!,
+  });
+});
+
+test('nobody changes the range of a node', async () => {
+  const { client, world } = scene;
+  const changed = client.patch('nodes', 'n1', { spec: { podCIDR: '10.244.9.0/24' } });
+  await expect(world.clock.until(changed)).rejects.toMatchObject({
+    message:
+      'Node "n1" is invalid: spec.podCIDRs: Forbidden: node updates may not change podCIDR except from "" to valid',
+  });
+});
+
+test('a report comes from the node that its subject names, whatever it says and whatever its headers say', async () => {
+  const { client, world, tells } = scene;
+  const { metadata } = await world.clock.until(client.get('pods', 'theirs'));
+  const lie = {
+    type: 'node.reported',
+    node: 'n2',
+    uid: metadata.uid,
+    counter: 9e12,
+    status: { phase: 'Failed' },
+    gone: false,
+  };
+  const asOther = await tells('n1', pod('theirs'), lie, { [HEADER.from]: 'node/n2' });
+  expect(asOther.message).toBe('pods "theirs" is forbidden: node "n1" is not allowed to act as node "n2"');
+  // As itself it is heard, and told that the pod is not its own.
+  expect(await tells('n1', pod('theirs'), { ...lie, node: 'n1' })).toMatchObject({
+    accepted: false,
+    unknown: true,
+  });
+  const after = await world.clock.until(client.get('pods', 'theirs'));
+  expect(after.status).toMatchObject({ phase: 'Running' });
+});
+
+test.each([
+  [nodeId('n2'), { type: 'node.described', status: {} }, 'node "n1" is not allowed to modify node "n2"'],
+  [nodeId('n1'), { type: 'node.silent' }, 'node "n1" is not allowed to send "node.silent"'],
+  [pod('mine'), { type: 'pod.granted', node: 'n1' }, 'node "n1" is not allowed to send "pod.granted"'],
+  [pod('mine'), { type: 'object.delete', body: {} }, 'node "n1" is not allowed to send "object.delete"'],
+  [secret('mine'), { type: 'object.patch', body: {} }, 'node "n1" is not allowed to send "object.patch"'],
+])('to %j a node may not say %j', async (id, event, message) => {
+  const answer = await scene.tells('n1', id, event);
+  expect(answer).toMatchObject({ code: 403, message: `${id.plural} "${id.name}" is forbidden: ${message}` });
+});
+
+test('an Event is told of its own source only, and never in the place of another', async () => {
+  const { asks, kernel, world } = scene;
+  const id = { plural: 'events', namespace: 'default', name: 'mine.1' };
+  const event = (host: string, count: number) => ({
+    ...object('Event', 'mine.1'),
+    metadata: { name: 'mine.1', namespace: 'default' },
+    source: { component: 'kubelet', host },
+    reportingInstance: host,
+    count,
+  });
+  expect((await asks('n1', 'apply', id, event('n2', 1))).message).toBe(
+    'events "mine.1" is forbidden: node "n1" is not allowed to record Events for another source',
+  );
+  expect(await asks('n1', 'create', id, event('n1', 1))).toMatchObject({ kind: 'Event', count: 1 });
+  expect((await asks('n1', 'create', id, event('n1', 3))).message).toBe('events "mine.1" already exists');
+  expect(await asks('n1', 'apply', id, event('n1', 2))).toMatchObject({ kind: 'Event', count: 2 });
+  expect((await asks('n2', 'apply', id, event('n2', 7))).message).toBe(
+    'events "mine.1" is forbidden: node "n2" is not allowed to change Events of another source',
+  );
+  expect((await asks('n1', 'apply', { ...id, name: 'other' }, event('n1', 1))).message).toBe(
+    'metadata.name: Invalid value: "mine.1": must match the request',
+  );
+  expect(await asks('n1', 'get', id)).toMatchObject({ count: 2 });
+  expect(kernel.notes.dropped).toBe(0);
+  expect(await world.clock.until(world.client('c2').list('events'))).toMatchObject({ kind: 'EventList' });
+});
+
+test('news of a pod is passed on from the node that has it, and from no other', async () => {
+  const { world } = scene;
+  const facts = world.facts();
+  const machine = world.network.bus('machine');
+  const announce = (node: string, id: ActorId, fact: string) =>
+    machine.publish(subjects.fromNode(node).fact(id, fact), encode({}));
+  announce('n2', pod('mine'), 'pulling');
+  announce('n1', pod('mine'), 'deleted');
+  announce('n1', secret('mine'), 'pulling');
+  announce('n1', pod('mine'), 'pulling');
+  await world.clock.advance(100);
+  expect(facts).toEqual(['pods.default.mine.pulling']);
+});
+
+test('a node learns the shape of its cluster from any host', async () => {
+  expect(await scene.say(subjects.fromNode('n1').cluster('shape'))).toEqual({
+    cluster: 'spec',
+    shards: 64,
+    networks: { podNetwork: '10.244.0.0/16', serviceNetwork: '10.96.0.0/16' },
+  });
+  expect(await scene.say(subjects.fromNode('n1').cluster('guess'))).toMatchObject({ code: 405 });
+});
+
+test('what the table of messages says of agents is what the rules let them say', () => {
+  const said = MAIL_MESSAGES.filter(({ from }) => from === 'agent').map(({ subject, body }) => {
+    expect(subject).toMatch(/^troupe\.<cluster>\.from\.<node>\.mail\.<shard>\./);
+    return `${subject.split('.')[6]} ${JSON.stringify(body)}`;
+  });
+  expect(said).toHaveLength(Object.values(TOLD_BY_NODES).flat().length);
+  expect(said.map((line) => line.split(' ')[0]).sort()).toEqual(
+    Object.entries(TOLD_BY_NODES)
+      .flatMap(([plural, events]) => events.map(() => plural))
+      .sort(),
+  );
+  const announced = FACT_MESSAGES.filter(({ from }) => from === 'agent').map(({ subject }) =>
+    subject.split('.').at(-1),
+  );
+  expect(announced).toEqual(ANNOUNCED_BY_NODES);
+});

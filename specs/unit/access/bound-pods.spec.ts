@@ -1,0 +1,96 @@
+// Which node may read what for the sake of its pods, over the life of those pods; and every place in a pod where a
+// ConfigMap or a Secret can be named.
+
+import { BoundPods } from '../../../actors/access/node-authorizer/bound-pods.ts';
+import { referencedKeys } from '../../../actors/access/node-authorizer/references.ts';
+import type { View } from '../../../actors/kernel/store/view.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
+
+function podOf(spec: object, name = 'web'): KubeObject {
+  const whole = { containers: [], ...spec };
+  return { apiVersion: 'v1', kind: 'Pod', metadata: { name, namespace: 'shop' }, spec: whole } as KubeObject;
+}
+
+const key = (plural: string) => `${plural}.shop.x`;
+
+test.each([
+  [
+    'a variable from a ConfigMap',
+    { containers: [{ env: [{ valueFrom: { configMapKeyRef: { name: 'x' } } }] }] },
+    'configmaps',
+  ],
+  [
+    'a variable from a Secret',
+    { containers: [{ env: [{ valueFrom: { secretKeyRef: { name: 'x' } } }] }] },
+    'secrets',
+  ],
+  [
+    'variables of an init container',
+    { initContainers: [{ envFrom: [{ secretRef: { name: 'x' } }] }] },
+    'secrets',
+  ],
+  [
+    'variables from a ConfigMap',
+    { containers: [{ envFrom: [{ configMapRef: { name: 'x' } }] }] },
+    'configmaps',
+  ],
+  ['a volume of a ConfigMap', { volumes: [{ configMap: { name: 'x' } }] }, 'configmaps'],
+  ['a volume of a Secret', { volumes: [{ secret: { secretName: 'x' } }] }, 'secrets'],
+  [
+    'a projected ConfigMap',
+    { volumes: [{ projected: { sources: [{ configMap: { name: 'x' } }] } }] },
+    'configmaps',
+  ],
+  ['a projected Secret', { volumes: [{ projected: { sources: [{ secret: { name: 'x' } }] } }] }, 'secrets'],
+  ['a pull secret', { imagePullSecrets: [{ name: 'x' }] }, 'secrets'],
+])('%s is found', (_what, spec, plural) => {
+  expect([...referencedKeys(podOf(spec))]).toEqual([key(plural)]);
+});
+
+test('a pod that refers to nothing has no keys', () => {
+  expect(
+    referencedKeys(podOf({ volumes: [{ emptyDir: {} }], containers: [{ env: [{ value: 'x' }] }] })).size,
+  ).toBe(0);
+});
+
+/** A view that shows what it is told. */
+function scene() {
+  let tell: (change: object) => void = () => {};
+  const view = {
+    all: () => [],
+    onChange: (listener: (change: object) => void) => {
+      tell = listener;
+    },
+  };
+  const bound = new BoundPods(view as unknown as View);
+  const show = (name: string, object?: KubeObject) =>
+    tell({ key: `pods.shop.${name}`, now: object && { record: { object } } });
+  return { bound, show };
+}
+
+const spec = { imagePullSecrets: [{ name: 'x' }] };
+
+test('what a pod refers to may be read by its node from the binding to the deletion', () => {
+  const { bound, show } = scene();
+  const state = () => [bound.isBound('n1', 'pods.shop.web'), bound.isReferred('n1', key('secrets'))];
+  expect(state()).toEqual([false, false]);
+  show('web', podOf(spec));
+  expect(state()).toEqual([false, false]);
+  show('web', podOf({ ...spec, nodeName: 'n1' }));
+  expect(state()).toEqual([true, true]);
+  expect(bound.isReferred('n2', key('secrets'))).toBe(false);
+  show('web', podOf({ nodeName: 'n1' }));
+  expect(state()).toEqual([true, false]);
+  show('web', podOf({ ...spec, nodeName: 'n1' }));
+  show('web');
+  expect(state()).toEqual([false, false]);
+});
+
+test('an object that two pods refer to may be read until both are gone', () => {
+  const { bound, show } = scene();
+  for (const name of ['a', 'b']) show(name, podOf({ ...spec, nodeName: 'n1' }, name));
+  show('a');
+  expect(bound.isReferred('n1', key('secrets'))).toBe(true);
+  show('b');
+  expect(bound.isReferred('n1', key('secrets'))).toBe(false);
+});

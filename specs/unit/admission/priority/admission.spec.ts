@@ -1,0 +1,133 @@
+// Ranks by name: what a new pod gets from its class, what is refused in Kubernetes' words, and what a change leaves alone.
+import type { Client } from '../../../../messaging/client/index.ts';
+import type { KubeObject } from '../../../../schemas/object.ts';
+import { KernelWorld, podNamed } from '../../../support/kernel-world.ts';
+
+const classOf = (name: string, value: number, more: object = {}) =>
+  ({
+    apiVersion: 'scheduling.k8s.io/v1',
+    kind: 'PriorityClass',
+    metadata: { name },
+    value,
+    ...more,
+  }) as unknown as KubeObject;
+
+let world: KernelWorld;
+let client: Client;
+const until = <T>(promise: Promise<T>) => world.clock.until(promise);
+const rankOf = ({ spec }: KubeObject) => {
+  const { priorityClassName, priority, preemptionPolicy } = spec as Record<string, unknown>;
+  return { priorityClassName, priority, preemptionPolicy };
+};
+
+beforeEach(async () => {
+  world = new KernelWorld();
+  await world.host('h1');
+  client = world.client();
+});
+
+test('the classes of the system are there', async () => {
+  const { items } = await until(client.list('priorityclasses'));
+  expect(items.map(({ metadata, value }) => [metadata.name, value]).sort()).toEqual([
+    ['system-cluster-critical', 2_000_000_000],
+    ['system-node-critical', 2_000_001_000],
+  ]);
+  const pod = await until(client.create(podNamed('dns', { priorityClassName: 'system-node-critical' })));
+  expect(rankOf(pod)).toMatchObject({ priority: 2_000_001_000, preemptionPolicy: 'PreemptLowerPriority' });
+});
+
+test('without a class the rank is 0; with a class its value and policy', async () => {
+  expect(rankOf(await until(client.create(podNamed('plain'))))).toEqual({
+    priorityClassName: undefined,
+    priority: 0,
+    preemptionPolicy: 'PreemptLowerPriority',
+  });
+  await until(client.create(classOf('high', 1_000, { preemptionPolicy: 'Never' })));
+  // The class has been made a moment ago; whoever knows its name may use it.
+  expect(rankOf(await until(client.create(podNamed('web', { priorityClassName: 'high' }))))).toEqual({
+    priorityClassName: 'high',
+    priority: 1_000,
+    preemptionPolicy: 'Never',
+  });
+});
+
+test('a class for everybody: the lowest of several, for pods that come after it', async () => {
+  await until(client.create(podNamed('before')));
+  await until(client.create(classOf('a', 500, { globalDefault: true })));
+  await until(client.create(classOf('b', 50, { globalDefault: true })));
+  await world.clock.advance(100);
+  expect(rankOf(await until(client.create(podNamed('after'))))).toMatchObject({
+    priorityClassName: 'b',
+    priority: 50,
+  });
+  expect(rankOf(await until(client.get('pods', 'before')))).toMatchObject({ priority: 0 });
+});
+
+test.each([
+  [
+    'an unknown class',
+    { priorityClassName: 'none' },
+    'pods "web" is forbidden: no PriorityClass with name none was found',
+  ],
+  [
+    'a rank of its own',
+    { priority: 7 },
+    'pods "web" is forbidden: the integer value of priority (7) must not be provided in pod spec; ' +
+      'priority admission controller computed 0 from the given PriorityClass name',
+  ],
+  [
+    'a policy of its own',
+    { preemptionPolicy: 'Never' },
+    'pods "web" is forbidden: the string value of PreemptionPolicy (Never) must not be provided in pod spec; ' +
+      'priority admission controller computed PreemptLowerPriority from the given PriorityClass name',
+  ],
+])('refused: %s', async (_what, spec, message) => {
+  await expect(until(client.create(podNamed('web', spec)))).rejects.toMatchObject({
+    code: 'FORBIDDEN',
+    message,
+  });
+  await expect(until(client.apply(podNamed('web', spec)))).rejects.toMatchObject({ code: 'FORBIDDEN' });
+  // Nothing was believed of it: the next one is made as if that had not been.
+  expect(rankOf(await until(client.create(podNamed('web'))))).toMatchObject({ priority: 0 });
+});
+
+test('apply and replace without the rank leave it as it is', async () => {
+  await until(client.create(classOf('high', 1_000)));
+  const [made] = await until(client.apply(podNamed('web', { priorityClassName: 'high' })));
+  const [again] = await until(client.apply(podNamed('web', { priorityClassName: 'high' })));
+  expect([made!.result, again!.result]).toEqual(['created', 'unchanged']);
+  const labelled = {
+    ...podNamed('web', { priorityClassName: 'high' }),
+    metadata: { name: 'web', labels: { a: 'b' } },
+  };
+  const replaced = await until(client.replace(labelled));
+  expect(rankOf(replaced)).toMatchObject({ priority: 1_000, preemptionPolicy: 'PreemptLowerPriority' });
+});
+
+test.each([
+  ['a value above those of users', classOf('huge', 1_000_000_001), 'value: Forbidden: maximum allowed value'],
+  [
+    'a name of the system',
+    classOf('system-mine', 1),
+    "metadata.name: Forbidden: priority class names with 'system-'",
+  ],
+  [
+    'a policy there is not',
+    classOf('odd', 1, { preemptionPolicy: 'Always' }),
+    'preemptionPolicy: Unsupported value: "Always"',
+  ],
+])('a class is refused: %s', async (_what, object, message) => {
+  await expect(until(client.create(object))).rejects.toMatchObject({
+    code: 'INVALID',
+    message: expect.stringContaining(message),
+  });
+});
+
+test('the value of a class stays', async () => {
+  await until(client.create(classOf('high', 1_000)));
+  await expect(until(client.patch('priorityclass', 'high', { value: 1 }))).rejects.toMatchObject({
+    code: 'INVALID',
+    message: expect.stringContaining('value: Forbidden: may not be changed in an update.'),
+  });
+  await until(client.patch('pc', 'high', { description: 'for what must run' }));
+});

@@ -1,0 +1,18 @@
+// Values applied again, as a file in version control is: strictly, as the command line does.
+import { KernelWorld } from '../../../support/kernel-world.ts';
+
+test.each([
+  ['ConfigMap', { data: { a: '1' } }, { data: { a: '2' } }],
+  ['Secret', { stringData: { a: '1' } }, { stringData: { a: '2' } }],
+])('a %s is applied again and again, strictly', async (kind, first, second) => {
+  const world = new KernelWorld();
+  await world.host('h1');
+  const client = world.client();
+  const apply = async (values: object) => {
+    const object = { apiVersion: 'v1', kind, metadata: { name: 'c' }, ...values };
+    const [applied] = await world.clock.until(client.apply(object, { fieldValidation: 'Strict' }));
+    return applied!.result;
+  };
+  const results = [await apply(first), await apply(first), await apply(second), await apply(second)];
+  expect(results).toEqual(['created', 'unchanged', 'configured', 'unchanged']);
+});

@@ -1,0 +1,185 @@
+// A value pushed into every door of a Secret, with good input and bad, and looked for in all that a cluster says: facts,
+// dead letters, Events, traces, answers to the wrong, and what an actor keeps beside its object.
+import { assign, setup } from 'xstate';
+import { LAST_APPLIED } from '../../../../actors/kernel/api/merge.ts';
+import { type ActorDefinition, defineActor } from '../../../../actors/kernel/registry/definition.ts';
+import { decode, encode, HEADER } from '../../../../messaging/envelope.ts';
+import { keyOf, shardOf } from '../../../../messaging/identity.ts';
+import { subjectsOf } from '../../../../messaging/subjects.ts';
+import type { KubeObject } from '../../../../schemas/object.ts';
+import { secretKind } from '../../../../schemas/secret.ts';
+import { KernelWorld } from '../../../support/kernel-world.ts';
+
+const CANARY = 'c4n4ry-in-the-mine';
+const CANARY64 = Buffer.from(CANARY).toString('base64');
+const subjects = subjectsOf('spec');
+const id = { plural: 'secrets', namespace: 'default', name: 's' };
+const secret = (fields: object): KubeObject => ({
+  apiVersion: 'v1',
+  kind: 'Secret',
+  metadata: { name: 's' },
+  ...fields,
+});
+
+/** A cluster, and the ear of somebody who hears all that is said but what is asked of the API and answered. */
+async function started(definitions: ActorDefinition[] = []) {
+  const world = new KernelWorld();
+  await world.host('h1', { definitions });
+  const heard: string[] = [];
+  const ear = world.network.bus('ear');
+  for (const family of ['fact', 'dead', 'node', 'beat']) {
+    ear.subscribe(`troupe.spec.${family}.>`, (message) => {
+      heard.push(JSON.stringify([message.subject, message.headers, decode(message.data)]));
+    });
+  }
+  const bus = world.network.bus('client');
+  const ask = async (verb: string, data: Uint8Array, to = id) => {
+    const request = bus.request(subjects.api(verb, to), data, { timeoutMs: 30_000 });
+    return decode((await world.clock.until(request)).data) as any;
+  };
+  const tell = async (event: object, headers = {}, to = id) => {
+    const subject = subjects.mail(shardOf(to, 64), to);
+    const request = bus.request(subject, encode(event), { timeoutMs: 120_000, headers });
+    return decode((await world.clock.until(request)).data) as any;
+  };
+  const stored = async (to = id) => {
+    const bucket = await world.network.store('reader').bucket('troupe_spec');
+    const entry = await world.clock.until(bucket.get(keyOf(to)));
+    return decode(entry!.value) as any;
+  };
+  const events = async () => {
+    const { items } = await world.clock.until(world.client('asker').list('events'));
+    return JSON.stringify(items);
+  };
+  /** All that may be known to anybody. */
+  const known = async () => [...heard, ...world.lines.map((line) => JSON.stringify(line)), await events()];
+  return { world, ask, tell, stored, known, heard, client: world.client() };
+}
+
+const tells = (text: string) => text.includes(CANARY) || text.includes(CANARY64);
+
+test('what is rightly done to a Secret is told without its values', async () => {
+  const { world, client, stored, known, heard } = await started();
+  const { clock } = world;
+  await clock.until(client.create(secret({ stringData: { first: CANARY } })));
+  await clock.until(client.replace(secret({ data: { first: CANARY64, second: CANARY64 } })));
+  await clock.until(client.patch('secrets', 's', { stringData: { third: CANARY } }));
+  await clock.until(client.apply(secret({ stringData: { fourth: CANARY, fifth: CANARY } })));
+  const all = Object.fromEntries(
+    ['first', 'second', 'third', 'fourth', 'fifth'].map((key) => [key, CANARY64]),
+  );
+  expect((await stored()).object.data).toEqual(all);
+
+  const applied = await clock.until(client.apply(secret({ stringData: { fourth: CANARY } })));
+  expect(applied[0]).toMatchObject({ result: 'configured' });
+  const { object, actor } = await stored();
+  const { fifth: _taken, ...left } = all;
+  expect(object.data).toEqual(left);
+  expect(object).not.toHaveProperty('stringData');
+  const note = object.metadata.annotations[LAST_APPLIED];
+  expect(JSON.parse(note)).toMatchObject({ kind: 'Secret', data: { fourth: '' } });
+  expect(tells(note + JSON.stringify(actor))).toBe(false);
+
+  const again = await clock.until(client.apply(secret({ stringData: { fourth: CANARY } })));
+  expect(again[0]).toMatchObject({ result: 'unchanged' });
+  await clock.until(client.delete('secrets', 's'));
+  await clock.advance(1_000);
+  const facts = heard.filter((line) => line.includes('.fact.secrets.')).map((line) => JSON.parse(line)[0]);
+  expect(facts.map((subject) => subject.split('.').at(-1))).toEqual([
+    'created',
+    'changed',
+    'changed',
+    'changed',
+    'changed',
+    'deleted',
+  ]);
+  expect((await known()).filter(tells)).toEqual([]);
+});
+
+const large = `${CANARY64}${'A'.repeat(1_040_000)}`;
+const text = (value: unknown) => encode(value);
+test.each<[string, string, Uint8Array]>([
+  ['no JSON', 'create', new TextEncoder().encode(`{"stringData": {"a": "${CANARY}"`)],
+  ['a text', 'create', text(CANARY)],
+  ['a list', 'create', text([secret({ stringData: { a: CANARY } })])],
+  ['no kind', 'create', text({ apiVersion: 'v1', stringData: { a: CANARY } })],
+  ['no version', 'apply', text({ kind: 'Secret', data: { a: CANARY64 } })],
+  ['no base64', 'create', text(secret({ data: { a: CANARY } }))],
+  ['a wrong type', 'create', text(secret({ data: { a: { [CANARY64]: CANARY } } }))],
+  ['a wrong map', 'apply', text(secret({ stringData: CANARY }))],
+  ['a wrong type to patch in', 'patch', text({ data: { a: [CANARY] } })],
+  ['a patch that is none', 'patch', text(CANARY)],
+  ['a patch with a prototype', 'patch', new TextEncoder().encode(`{"data": {"__proto__": "${CANARY}"}}`)],
+  ['a wrong kind', 'replace', text({ ...secret({ stringData: { a: CANARY } }), kind: 'ConfigMap' })],
+  ['a wrong name', 'replace', text({ ...secret({ stringData: { a: CANARY } }), metadata: { name: 'x' } })],
+  [
+    'a docker config that is none',
+    'create',
+    text(secret({ type: 'kubernetes.io/dockercfg', stringData: { '.dockercfg': CANARY } })),
+  ],
+  ['a change of what is immutable', 'patch', text({ stringData: { fixed: `${CANARY}, another` } })],
+  ['a change of the type', 'patch', text({ type: 'other', stringData: { a: CANARY } })],
+  ['too much', 'create', text(secret({ data: { a: large, b: large } }))],
+])('%s is refused without its value', async (_what, verb, body) => {
+  const { world, client, ask, known } = await started();
+  if (verb === 'patch' || verb === 'replace') {
+    const data = { fixed: CANARY64 };
+    await world.clock.until(client.create(secret({ data, immutable: true })));
+  }
+  const answer = await ask(verb, body).catch((error) => ({ kind: 'Status', message: String(error) }));
+  expect(answer.kind).toBe('Status');
+  expect(tells(JSON.stringify(answer))).toBe(false);
+  expect((await known()).filter(tells)).toEqual([]);
+});
+
+test('what is no event for a Secret is not quoted back', async () => {
+  const { tell, world, client, known } = await started();
+  await world.clock.until(client.create(secret({})));
+  const answers = [
+    await tell({ type: 'nonsense', value: CANARY }),
+    await tell({ type: CANARY64, value: CANARY }),
+    await tell({ type: 'object.create', body: CANARY }),
+    await tell(
+      { type: 'object.patch', body: { stringData: CANARY } },
+      { [HEADER.options]: '{"dryRun":"All"}' },
+    ),
+  ];
+  expect(answers.map(({ kind }) => kind)).toEqual(Array(4).fill('Status'));
+  expect(tells(JSON.stringify([...answers, ...(await known())]))).toBe(false);
+});
+
+test('an actor that fails over its values is held without quoting them', async () => {
+  const vault = { plural: 'vaults', namespace: 'default', name: 'v' };
+  const machine = setup({
+    types: { context: {} as { object: any } },
+    actions: {
+      fail: assign(({ context }) => {
+        throw new TypeError(`cannot read ${JSON.stringify(context.object.data)}`);
+      }),
+    },
+  }).createMachine({
+    context: { object: {} },
+    initial: 'present',
+    states: { present: { tags: 'settled', on: { 'object.changed': { actions: 'fail' } } } },
+  });
+  const kind = { ...secretKind, kind: 'Vault', apiVersion: 'spec/v1', plural: 'vaults', singular: 'vault' };
+  const limits = { intensity: 2 };
+  const decodeEvent = (value: unknown) => value as { type: string };
+  const { tell, stored, known, heard } = await started([
+    defineActor({ kind, machine, effects: {}, decodeEvent, limits }),
+  ]);
+  const body = { apiVersion: 'spec/v1', kind: 'Vault', metadata: { name: 'v' }, stringData: { a: CANARY } };
+  await tell({ type: 'object.create', body }, {}, vault);
+  const answer = await tell({ type: 'object.patch', body: { stringData: { b: CANARY } } }, {}, vault);
+  const why = 'object.patch: TypeError (its text is withheld: it may quote a Vault)';
+  expect(answer).toMatchObject({ message: why, details: { troupeCode: 'QUARANTINED' } });
+  const { actor, object } = await stored(vault);
+  expect(actor.quarantine.message).toMatch(/^TypeError \(its text is withheld/);
+  expect(tells(JSON.stringify([actor, object.status, answer]))).toBe(false);
+  expect(heard.some((line) => line.includes('.dead.vaults.default.v'))).toBe(true);
+  expect(heard.some((line) => line.includes('.fact.vaults.default.v.quarantined'))).toBe(true);
+  const all = await known();
+  expect(all.filter((line) => line.includes('step failed'))).toHaveLength(3);
+  expect(all.some((line) => line.includes('"reason":"Quarantined"'))).toBe(true);
+  expect(all.filter(tells)).toEqual([]);
+});

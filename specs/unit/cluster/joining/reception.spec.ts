@@ -1,0 +1,42 @@
+// One of several that could answer is asked, and one acts.
+import { askOne, receive } from '../../../../actors/cluster/joining/reception.ts';
+import { decode, encode } from '../../../../messaging/envelope.ts';
+import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/memory/index.ts';
+
+function scene() {
+  const clock = new ManualClock();
+  const network = memoryNetwork({ clock, random: seededRandom('reception') });
+  const acted: string[] = [];
+  const hosts = ['h1', 'h2', 'h3'].map((name) =>
+    receive(network.bus(name), 'ask.*', name, async (message) => {
+      acted.push(name);
+      message.respond(encode({ by: name }));
+    }),
+  );
+  return { clock, acted, hosts, bus: network.bus('asker') };
+}
+
+test('each question is acted on once, whoever is asked', async () => {
+  const { acted, bus, clock } = scene();
+  for (let turn = 1; turn <= 10; turn += 1) {
+    const { by } = (await clock.until(askOne(bus, 'ask.x', { a: 1 }, 5_000))) as { by: string };
+    expect([acted.length, acted.at(-1)]).toEqual([turn, by]);
+  }
+});
+
+test('hosts that are silent are not waited for', async () => {
+  const { bus, clock, hosts } = scene();
+  hosts[0]!.unsubscribe();
+  hosts[2]!.unsubscribe();
+  for (let turn = 0; turn < 5; turn += 1) {
+    expect(await clock.until(askOne(bus, 'ask.x', {}, 5_000))).toEqual({ by: 'h2' });
+  }
+});
+
+test('a question without a name is answered by one of them', async () => {
+  const { acted, bus, clock } = scene();
+  const { data } = await clock.until(bus.request('ask.x', encode({}), { timeoutMs: 5_000 }));
+  expect([acted.length, acted[0]]).toEqual([1, (decode(data) as { by: string }).by]);
+  await clock.until(bus.request('ask.x', new TextEncoder().encode('rubbish'), { timeoutMs: 5_000 }));
+  expect(acted.length).toBe(2);
+});

@@ -1,0 +1,153 @@
+// A credential is renewed when half of its time is over, again and again, and one that is refused is asked for again.
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Joined } from '../../../../actors/cluster/joining/desk.ts';
+import { loadContext } from '../../../../daemon/context.ts';
+import { keepCredential } from '../../../../daemon/join/renewal.ts';
+import { readTokenText, tokenText } from '../../../../daemon/join/token-text.ts';
+import { encode, respondError } from '../../../../messaging/envelope.ts';
+import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/memory/index.ts';
+import { credsText, newSeeds, newUser, readCreds, userJwt } from '../../../../messaging/nats/trust.ts';
+import type { Member } from '../../../../messaging/permissions.ts';
+import { subjectsOf } from '../../../../messaging/subjects.ts';
+import { silentTrace } from '../../../../messaging/system/index.ts';
+import { TroupeError } from '../../../../schemas/errors.ts';
+
+const LIFE_MS = 1_000_000;
+let directory: string;
+
+beforeAll(() => {
+  directory = mkdtempSync(join(tmpdir(), 'troupe-renewal-'));
+});
+afterAll(() => rmSync(directory, { recursive: true }));
+
+async function scene(file: string, member: Member = { role: 'node', name: 'n1' }) {
+  // What is signed says when, by this machine's clock: the scene's begins there, too.
+  const clock = new ManualClock(Math.ceil(Date.now() / 1_000) * 1_000);
+  const network = memoryNetwork({ clock, random: seededRandom('renewal') });
+  const seeds = newSeeds();
+  const { publicKey, seed } = newUser();
+  const jwtFor = (key: string, expiresAt: number) =>
+    userJwt(seeds, { name: 'node-n1', publicKey: key, permissions: undefined, expiresAt });
+  const creds = join(directory, file);
+  const first = clock.now() + LIFE_MS;
+  writeFileSync(creds, credsText(await jwtFor(publicKey, first), seed), { mode: 0o600 });
+  const ending = new AbortController();
+  const answers: (string | Partial<Joined> | TroupeError)[] = [];
+  let asked = 0;
+  network.bus('host').subscribe(subjectsOf('dev').renewals, (message) => {
+    asked += 1;
+    const answer = answers.shift();
+    if (answer instanceof TroupeError) respondError(message, answer);
+    else {
+      const joined = typeof answer === 'string' ? { jwt: answer } : answer;
+      message.respond(encode({ ...joined, servers: ['tls://a:1', 'tls://b:1'] }));
+    }
+  });
+  const kept = keepCredential({
+    context: { cluster: 'dev', server: 'tls://a:1', creds },
+    contextFile: join(directory, `${file}.json`),
+    member,
+    bus: network.bus('node'),
+    clock,
+    trace: silentTrace,
+    signal: ending.signal,
+  });
+  const now = () => readCreds(readFileSync(creds, 'utf8'), creds);
+  const settle = async (holds: () => boolean) => {
+    for (let turn = 0; turn < 1_000 && !holds(); turn += 1) {
+      await clock.advance(10);
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+  };
+  return { clock, creds, publicKey, jwtFor, first, answers, ending, kept, now, settle, asked: () => asked };
+}
+
+test('renewed at half of its time, with the same key, in a private file', async () => {
+  const { answers, asked, clock, creds, ending, first, jwtFor, kept, now, publicKey, settle } =
+    await scene('a.creds');
+  answers.push(await jwtFor(publicKey, first + LIFE_MS));
+  await clock.advance(LIFE_MS / 2 - 10_000);
+  expect(asked()).toBe(0);
+  await clock.advance(20_000);
+  await settle(() => now().expiresAt! > first);
+  expect(now()).toMatchObject({ publicKey, expiresAt: Math.ceil((first + LIFE_MS) / 1_000) * 1_000 });
+  expect(statSync(creds).mode & 0o777).toBe(0o600);
+  expect(asked()).toBe(1);
+  ending.abort();
+  await kept;
+  // It hears of servers that came meanwhile, and goes to any of them from then on.
+  expect((await loadContext(`${creds}.json`))!.server).toBe('tls://a:1,tls://b:1');
+});
+
+test('refused, or for another key: the old one stays, and it is asked for again', async () => {
+  const { answers, asked, clock, ending, first, jwtFor, kept, now, publicKey, settle } =
+    await scene('b.creds');
+  answers.push(
+    new TroupeError('NOT_FOUND', 'no node "n1" has joined'),
+    await jwtFor(newUser().publicKey, first + LIFE_MS),
+    await jwtFor(publicKey, first + LIFE_MS),
+  );
+  await clock.advance(LIFE_MS / 2 + 10_000);
+  await settle(() => now().expiresAt! > first);
+  expect([asked(), now().publicKey]).toEqual([3, publicKey]);
+  ending.abort();
+  await kept;
+});
+
+test('a host that joined without a user of the servers’ own account asks until it has one', async () => {
+  const place = join(directory, 'host');
+  mkdirSync(place);
+  const member = { role: 'host', name: 'h1' } as const;
+  const { answers, asked, clock, ending, first, jwtFor, kept, publicKey, settle } = await scene(
+    'host/host.creds',
+    member,
+  );
+  const [jwt, system] = [await jwtFor(publicKey, first), await jwtFor(publicKey, first)];
+  answers.push({ jwt, system });
+  const path = join(place, 'system.creds');
+  await settle(() => existsSync(path));
+  expect(readCreds(readFileSync(path, 'utf8'), path)).toMatchObject({ jwt: system, publicKey });
+  expect(statSync(path).mode & 0o777).toBe(0o600);
+  const before = asked();
+  await clock.advance(LIFE_MS / 4);
+  expect(asked()).toBe(before);
+  ending.abort();
+  await kept;
+});
+
+test('a credential without an end is left alone', async () => {
+  const seeds = newSeeds();
+  const { publicKey, seed } = newUser();
+  const creds = join(directory, 'c.creds');
+  writeFileSync(
+    creds,
+    credsText(await userJwt(seeds, { name: 'n', publicKey, permissions: undefined }), seed),
+  );
+  const network = memoryNetwork({ clock: new ManualClock(), random: seededRandom(1) });
+  const { signal } = new AbortController();
+  const contextFile = join(directory, 'c.json');
+  const shared = { contextFile, bus: network.bus('n'), clock: new ManualClock(), trace: silentTrace, signal };
+  const member = { role: 'node', name: 'n' } as const;
+  await keepCredential({ ...shared, member, context: { cluster: 'dev', server: '', creds } });
+  await keepCredential({ ...shared, member, context: { cluster: 'dev', server: '' } });
+  expect(readCreds(readFileSync(creds, 'utf8'), creds)).toMatchObject({ publicKey, expiresAt: undefined });
+});
+
+test('a token is one line and says again what it was made of; rubbish is refused without being quoted', () => {
+  const token = { cluster: 'dev', servers: ['tls://a:1', 'tls://b:1'], ca: 'PEM', id: 'x', creds: 'secret' };
+  const text = tokenText(token);
+  expect(text).toMatch(/^troupe1\.[\w-]+$/);
+  expect(readTokenText(` ${text}\n`)).toEqual(token);
+  const half = text.slice(0, text.length / 2);
+  for (const rubbish of [
+    '',
+    'x',
+    half,
+    `troupe1.${'x'.repeat(20_000)}`,
+    tokenText({ ...token, servers: [] }),
+  ]) {
+    expect(() => readTokenText(rubbish)).toThrow(/^this is not a token: expected the single line/);
+  }
+});

@@ -1,0 +1,142 @@
+// Tokens that are signed and credentials that are taken back, by a host that has the keys; what is asked for again comes
+// to the same.
+import { createUser } from '@nats-io/jwt';
+import { type MemberSpec, memberKey, memberRecord } from '../../../../actors/cluster/joining/member.ts';
+import { revokedIn, revokedKey } from '../../../../actors/cluster/joining/revocation.ts';
+import { tokenKey, tokenOf } from '../../../../actors/cluster/joining/token.ts';
+import { TrustDesk } from '../../../../actors/cluster/joining/trust-desk.ts';
+import { readKept } from '../../../../actors/kernel/store/kept.ts';
+import { encodeRecord } from '../../../../actors/kernel/store/record.ts';
+import { decode, encode } from '../../../../messaging/envelope.ts';
+import { keyOf } from '../../../../messaging/identity.ts';
+import { ManualClock, memoryNetwork, seededRandom } from '../../../../messaging/memory/index.ts';
+import { newSealKey, sealed } from '../../../../messaging/nats/trust.ts';
+import { subjectsOf } from '../../../../messaging/subjects.ts';
+import { silentTrace } from '../../../../messaging/system/index.ts';
+import { TroupeError } from '../../../../schemas/errors.ts';
+
+const subjects = subjectsOf('dev');
+const HOUR_MS = 3_600_000;
+const newKey = () => createUser().getPublicKey();
+
+async function scene() {
+  const clock = new ManualClock(1_000_000_000);
+  const network = memoryNetwork({ clock, random: seededRandom('trust') });
+  const bucket = await clock.until(network.store('host').bucket('objects'));
+  const told: Record<string, number>[] = [];
+  const failures: TroupeError[] = [];
+  const desk = new TrustDesk({
+    host: 'h1',
+    subjects,
+    bus: network.bus('host'),
+    bucket,
+    clock,
+    trace: silentTrace,
+    sign: async ({ role, name }, publicKey) => `jwt of ${role} ${name} for ${publicKey}`,
+    spread: async (revoked) => {
+      const failure = failures.shift();
+      if (failure) throw failure;
+      told.push(Object.fromEntries(revoked.map(({ publicKey, upTo }) => [publicKey, upTo])));
+      return ['s1', 's2', 's3'];
+    },
+    servers: ['tls://a:1'],
+  });
+  const bus = network.bus('admin');
+  const ask = async (verb: string, body: object) => {
+    const { data } = await clock.until(
+      bus.request(subjects.trust(verb), encode(body), { timeoutMs: 10_000 }),
+    );
+    return decode(data) as any;
+  };
+  const join = async (more: Partial<MemberSpec> = {}) => {
+    const member: MemberSpec = {
+      role: 'node',
+      name: 'n1',
+      publicKey: newKey(),
+      credentialMs: HOUR_MS,
+      expiresAt: clock.now() + HOUR_MS,
+      ...more,
+    };
+    const record = encodeRecord(memberRecord(member, clock.now()));
+    await clock.until(bucket.put(keyOf(memberKey(member.role, member.name)), record));
+    return member.publicKey;
+  };
+  const kept = (id: Parameters<typeof readKept>[1]) => clock.until(readKept(bucket, id));
+  return { clock, desk, ask, join, kept, told, failures };
+}
+
+const TOKEN = { role: 'node', uses: 2, credentialMs: HOUR_MS, expiresAt: 2_000_000_000 } as const;
+
+test('a token is signed for a key made elsewhere, and kept without it; asked for again it is the same one', async () => {
+  const { ask, kept } = await scene();
+  const publicKey = newKey();
+  const request = { id: '0123456789abcdef', publicKey, spec: TOKEN };
+  for (let turn = 0; turn < 2; turn += 1) {
+    expect(await ask('token', request)).toEqual({
+      jwt: `jwt of token 0123456789abcdef for ${publicKey}`,
+      servers: ['tls://a:1'],
+    });
+  }
+  const record = (await kept(tokenKey(request.id)))!.record;
+  expect(tokenOf(record)).toMatchObject({ id: request.id, role: 'node', uses: 2, used: 0 });
+  expect(JSON.stringify(record)).not.toContain(publicKey);
+});
+
+test.each([
+  [{ id: 'x' }, 'id: must be 16 hexadecimal digits'],
+  [{ publicKey: 'SUA' }, 'publicKey: must be the public key of a NATS user'],
+  [{ spec: { ...TOKEN, role: 'admin' } }, 'spec.role: must be "node" or "host"'],
+  [{ spec: { ...TOKEN, uses: 0 } }, 'spec.uses: must be a number greater than zero'],
+  [{ spec: { ...TOKEN, signs: true } }, 'spec.signs: only hosts can sign'],
+])('%j is no request for a token', async (wrong, message) => {
+  const { ask, kept } = await scene();
+  const request = { id: '0123456789abcdef', publicKey: newKey(), spec: TOKEN, ...wrong };
+  expect(await ask('token', request)).toMatchObject({ code: 400, message });
+  expect(await kept(tokenKey('0123456789abcdef'))).toBeUndefined();
+});
+
+test('a revoked credential is told to the servers with those before, and cannot be renewed any more', async () => {
+  const { ask, clock, join, kept, told } = await scene();
+  const first = await join();
+  const second = await join({ role: 'host', name: 'h1' });
+  expect(await ask('revoke', { role: 'node', name: 'n1' })).toEqual({ servers: ['s1', 's2', 's3'] });
+  const upTo = Math.ceil(clock.now() / 1_000);
+  expect(told).toEqual([{ [first]: upTo }]);
+  expect(await kept(memberKey('node', 'n1'))).toBeUndefined();
+  await ask('revoke', { role: 'host', name: 'h1' });
+  expect(Object.keys(told[1]!)).toEqual([first, second]);
+  expect(await ask('revoke', { role: 'node', name: 'n1' })).toMatchObject({
+    code: 404,
+    message: 'no node "n1" has joined',
+  });
+});
+
+test('what a host signed whose clock is ahead is void, too', async () => {
+  const { ask, clock, join, told } = await scene();
+  const aheadMs = 600_000;
+  const key = await join({ expiresAt: clock.now() + aheadMs + HOUR_MS });
+  await ask('revoke', { role: 'node', name: 'n1' });
+  expect(told[0]![key]).toBeGreaterThanOrEqual((clock.now() + aheadMs) / 1_000 - 1);
+});
+
+test('a server list that cannot be told is asked for again; what has ended anyway is forgotten', async () => {
+  const { ask, clock, failures, join, kept, told } = await scene();
+  const first = await join();
+  failures.push(new TroupeError('UNAVAILABLE', 'no server answers'));
+  expect(await ask('revoke', { role: 'node', name: 'n1' })).toMatchObject({ code: 503 });
+  expect(await kept(memberKey('node', 'n1'))).toBeDefined();
+  expect(await ask('revoke', { role: 'node', name: 'n1' })).toMatchObject({ servers: ['s1', 's2', 's3'] });
+  expect(told.map(Object.keys)).toEqual([[first]]);
+  await clock.advance(2 * HOUR_MS);
+  const second = await join();
+  await ask('revoke', { role: 'node', name: 'n1' });
+  expect(revokedIn((await kept(revokedKey))!.record).map(({ publicKey }) => publicKey)).toEqual([second]);
+});
+
+test('what is sealed can be read by the one it is for, and by nobody else', () => {
+  const mine = newSealKey();
+  const { text, by } = sealed('the keys', mine.publicKey);
+  expect(text).not.toContain('keys');
+  expect(mine.open(text, by)).toBe('the keys');
+  expect(() => newSealKey().open(text, by)).toThrow('the sealed data was not encrypted for this machine');
+});

@@ -1,0 +1,234 @@
+// A Service as a NATS subject, with the agent's own view of Services in memory: who is a member, what is asked and
+// answered, what ends with a pod.
+
+import { ServiceSubjects } from '../../../../actors/node/agent/network/nats-proxy/subjects.ts';
+import { memoryRequests, type PodScript } from '../../../../actors/node/drivers/nats-proxy/memory.ts';
+import type { Bus } from '../../../../messaging/ports.ts';
+import { subjectsOf } from '../../../../messaging/subjects.ts';
+import { KernelWorld } from '../../../support/kernel-world.ts';
+
+const KEY = 'default/web';
+const ROOT = 'troupe.spec.svc.default.web';
+const SERVICE: any = {
+  metadata: { name: 'web', namespace: 'default', annotations: { 'troupe.dev/nats': 'http' } },
+  spec: { ports: [{ name: 'http', port: 80 }] },
+};
+const bytes = (text: string) => new TextEncoder().encode(text);
+
+let world: KernelWorld;
+let asker: Bus;
+let addressOf: (uid: string) => string | undefined;
+let script: PodScript;
+const started: ServiceSubjects[] = [];
+
+class View {
+  service_: any = SERVICE;
+  slice: any;
+  private listener: (key: string) => void = () => {};
+  readonly isKnown = true;
+  known = async () => {};
+  keys = () => [KEY];
+  service = () => this.service_;
+  slices = () => (this.slice ? [this.slice] : []);
+  onChange(listener: (key: string) => void) {
+    this.listener = listener;
+    return () => {};
+  }
+  /** The pods that are ready, by node and name, and what else is said of them. */
+  ready(...pods: [string, string, object?][]) {
+    const endpoints = pods.map(([nodeName, name, more]) => ({
+      addresses: [name],
+      conditions: { ready: true, ...more },
+      nodeName,
+      targetRef: { kind: 'Pod', name, uid: name },
+    }));
+    this.slice = { ports: [{ name: 'http', port: 8080 }], endpoints };
+    this.listener(KEY);
+  }
+}
+
+function node(name: string): View {
+  const view = new View();
+  const of = world.of(name);
+  const requests = memoryRequests(world.clock, (asked) => script(asked));
+  const limits = { subjectMs: 1_000, subjectRequests: 2 };
+  const subjects = subjectsOf('spec');
+  const served = new ServiceSubjects({
+    world: of,
+    subjects,
+    node: name,
+    services: view,
+    requests,
+    addressOf: (uid) => addressOf(uid),
+    limits,
+  });
+  served.start();
+  started.push(served);
+  return view;
+}
+
+async function ask(rest = '', body = '', headers: Record<string, string> = {}) {
+  const answer = await world.clock.until(
+    asker.request(`${ROOT}${rest}`, bytes(body), { timeoutMs: 5_000, headers }),
+  );
+  return [
+    answer.headers['Troupe-Status'] ?? answer.headers['Nats-Service-Error-Code'],
+    new TextDecoder().decode(answer.data),
+  ];
+}
+
+beforeEach(() => {
+  world = new KernelWorld();
+  asker = world.network.bus('asker');
+  addressOf = (uid) => uid;
+  script = ({ host, port, method, path, body }) => ({
+    status: 200,
+    headers: {},
+    body: bytes(`${host}:${port} ${method} ${path} ${new TextDecoder().decode(body)}`),
+  });
+});
+afterEach(() => {
+  for (const one of started.splice(0)) one.stop();
+});
+
+test('a pod that is ready answers; one that is no more does not', async () => {
+  const view = node('n1');
+  view.ready(['n1', 'a'], ['n2', 'b']);
+  expect(await ask()).toEqual(['200', 'a:8080 GET / ']);
+  expect(await ask('.api.items', 'hello')).toEqual(['200', 'a:8080 POST /api/items hello']);
+  view.ready();
+  await expect(ask()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  view.ready(['n1', 'c']);
+  expect(await ask()).toEqual(['200', 'c:8080 GET / ']);
+  view.service_ = { ...SERVICE, metadata: { name: 'web', namespace: 'default' } };
+  view.ready(['n1', 'c']);
+  await expect(ask()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+});
+
+test.each([{ serving: false }, { terminating: true }])(
+  'a pod that is called ready only since all are published is no member: %j',
+  async (conditions) => {
+    const view = node('n1');
+    view.ready(['n1', 'a', conditions]);
+    await expect(ask()).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+    view.ready(['n1', 'a', conditions], ['n1', 'b']);
+    for (let i = 0; i < 10; i += 1) expect(await ask()).toEqual(['200', 'b:8080 GET / ']);
+  },
+);
+
+test('all pods have their share, on whichever node they are', async () => {
+  const pods: [string, string][] = [
+    ['n1', 'a'],
+    ['n1', 'b'],
+    ['n2', 'c'],
+  ];
+  for (const name of ['n1', 'n2']) node(name).ready(...pods);
+  const heard = new Set<string>();
+  for (let i = 0; i < 60; i += 1) heard.add((await ask())[1]!.split(':')[0]!);
+  expect(heard).toEqual(new Set(['a', 'b', 'c']));
+});
+
+test('nats micro sees each of them, with what it did', async () => {
+  node('n1').ready(['n1', 'a'], ['n1', 'b']);
+  const heard: any[] = [];
+  asker.subscribe('spec.inbox', ({ data }) => heard.push(JSON.parse(new TextDecoder().decode(data))));
+  asker.publish('$SRV.INFO.svc_default_web', new Uint8Array(), undefined, 'spec.inbox');
+  await world.clock.advance(10);
+  expect(heard.map(({ metadata }) => metadata).sort((x, y) => (x.pod < y.pod ? -1 : 1))).toEqual([
+    { service: KEY, pod: 'a', node: 'n1' },
+    { service: KEY, pod: 'b', node: 'n1' },
+  ]);
+  expect(heard[0].endpoints.map(({ subject }: any) => subject)).toEqual([ROOT, `${ROOT}.>`]);
+});
+
+test.each<[string, () => void, string, RegExp]>([
+  [
+    'nobody there',
+    () => {
+      script = () => undefined;
+    },
+    '503',
+    /the pod at a:8080 failed: ECONNREFUSED/,
+  ],
+  [
+    'too late',
+    () => {
+      script = () => ({ status: 200, headers: {}, body: bytes(''), takesMs: 60_000 });
+    },
+    '504',
+    /within 1000 ms/,
+  ],
+  [
+    'too long',
+    () => {
+      script = () => ({ status: 200, headers: {}, body: new Uint8Array(9 * 2 ** 20) });
+    },
+    '413',
+    /exceeds \d+ bytes/,
+  ],
+  [
+    'not here',
+    () => {
+      addressOf = () => undefined;
+    },
+    '503',
+    /pod \\"a\\" is not running on this node at a/,
+  ],
+  [
+    'at an address that is not the pod’s',
+    () => {
+      addressOf = () => '10.244.0.9';
+    },
+    '503',
+    /pod \\"a\\" is not running on this node at a/,
+  ],
+  [
+    'a fault of the pod',
+    () => {
+      script = () => ({ status: 500, headers: {}, body: bytes('oh') });
+    },
+    '500',
+    /^oh$/,
+  ],
+])('%s', async (_name, arrange, code, text) => {
+  node('n1').ready(['n1', 'a']);
+  arrange();
+  const [status, body] = await ask();
+  expect(status).toBe(code);
+  expect(body).toMatch(text);
+});
+
+test('a sender that waits less is told sooner; nonsense is refused; the bound on requests holds', async () => {
+  node('n1').ready(['n1', 'a']);
+  script = () => ({ status: 200, headers: {}, body: bytes(''), takesMs: 60_000 });
+  expect((await ask('', '', { 'Troupe-Timeout': '70' }))[1]).toMatch(/within 70 ms/);
+  expect(await ask('', '', { 'Troupe-Method': 'x' })).toEqual([
+    '400',
+    expect.stringContaining('Troupe-Method'),
+  ]);
+  const all = await Promise.all([ask(), ask(), ask()]);
+  expect(all.map(([code]) => code).sort()).toEqual(['429', '504', '504']);
+  script = () => ({ status: 204, headers: {}, body: bytes('') });
+  expect((await ask())[0]).toBe('204');
+});
+
+test('a pod that speaks NATS gets the message itself', async () => {
+  const view = node('n1');
+  view.service_ = {
+    ...SERVICE,
+    metadata: { ...SERVICE.metadata, annotations: { 'troupe.dev/nats': 'nats' } },
+  };
+  view.ready(['n1', 'a']);
+  expect((await ask('.orders.new', '7'))[1]).toBe('a:8080 NATS orders.new 7');
+  expect((await ask('', '7'))[1]).toBe('a:8080 NATS web 7');
+});
+
+test('what is under way when a pod stops taking connections is answered', async () => {
+  const view = node('n1');
+  view.ready(['n1', 'a']);
+  script = () => ({ status: 200, headers: {}, body: bytes('late'), takesMs: 500 });
+  const answer = ask();
+  await world.clock.advance(100);
+  view.ready();
+  expect(await answer).toEqual(['200', 'late']);
+});

@@ -1,0 +1,192 @@
+// The rules of disruption budgets: how many pods have to stay, who may leave, and what is said to who may not.
+
+import { Stepper } from '../../../../actors/kernel/activation/step.ts';
+import {
+  type BudgetContext,
+  expectedOf,
+  stillDisrupted,
+  sumsOf,
+  verdictOn,
+} from '../../../../actors/pod/disruption/budget.ts';
+import { budgetMachine } from '../../../../actors/pod/disruption/machine.ts';
+import type { KubeObject } from '../../../../schemas/object.ts';
+import { validate } from '../../../../schemas/validate.ts';
+
+const budget = (spec: object, generation = 1): KubeObject => ({
+  apiVersion: 'policy/v1',
+  kind: 'PodDisruptionBudget',
+  metadata: { name: 'b', namespace: 'default', generation },
+  spec: spec as Record<string, unknown>,
+});
+
+/** Pods `p0`, `p1`, … of which the first are healthy. */
+function counted(healthy: number, unhealthy = 0, revision = 5) {
+  const names = Array.from({ length: healthy + unhealthy }, (_, index) => `p${index}`);
+  return {
+    generation: 1,
+    revision,
+    expected: names.length,
+    present: Object.fromEntries(names.map((name) => [name, `uid-${name}`])),
+    healthy: names.slice(0, healthy),
+    fault: '',
+  };
+}
+
+const context = (spec: object, healthy: number, unhealthy = 0, disrupted = {}): BudgetContext => ({
+  object: budget(spec),
+  counted: counted(healthy, unhealthy),
+  disrupted,
+});
+const claim = (pod: string, ready = true) => ({ pod, uid: `uid-${pod}`, ready });
+
+test.each([
+  [{ minAvailable: 2 }, 3, 0, 2, 1],
+  [{ minAvailable: 2 }, 2, 0, 2, 0],
+  [{ minAvailable: 5 }, 3, 0, 5, 0],
+  [{ minAvailable: '50%' }, 3, 0, 2, 1],
+  [{ minAvailable: '100%' }, 3, 0, 3, 0],
+  [{ maxUnavailable: 1 }, 3, 0, 2, 1],
+  [{ maxUnavailable: 1 }, 2, 1, 2, 0],
+  [{ maxUnavailable: '30%' }, 4, 0, 2, 2],
+  [{ maxUnavailable: 9 }, 3, 0, 0, 3],
+  [{ maxUnavailable: 0 }, 3, 0, 3, 0],
+  [{}, 3, 0, 0, 3],
+  [{ minAvailable: 0 }, 0, 0, 0, 0],
+] as [object, number, number, number, number][])(
+  '%j of %i healthy and %i others: %i have to stay, %i may leave',
+  (spec, healthy, unhealthy, desiredHealthy, disruptionsAllowed) => {
+    expect(sumsOf(context(spec, healthy, unhealthy))).toEqual({
+      expectedPods: healthy + unhealthy,
+      currentHealthy: healthy,
+      desiredHealthy,
+      disruptionsAllowed,
+    });
+  },
+);
+
+test('shares, and numbers that may be missing, are of what controllers are to have', () => {
+  const controller = (uid: string, replicas?: number) => ({ uid, replicas });
+  const pods = [
+    { name: 'a', controller: controller('one', 4) },
+    { name: 'b', controller: controller('one', 4) },
+    { name: 'c', controller: controller('two', 2) },
+  ];
+  for (const spec of [{ maxUnavailable: 1 }, { maxUnavailable: '10%' }, { minAvailable: '10%' }]) {
+    expect(expectedOf(spec, pods)).toEqual({ expected: 6, fault: '' });
+    for (const bare of [{ name: 'd' }, { name: 'd', controller: controller('three') }]) {
+      const fault = 'found no controllers for pod "d"';
+      expect(expectedOf(spec, [...pods, bare])).toEqual({ expected: 0, fault });
+    }
+  }
+  expect(expectedOf({ minAvailable: 1 }, [...pods, { name: 'd' }])).toEqual({ expected: 4, fault: '' });
+});
+
+test('one that was granted to leave is not counted as healthy, and is granted it again', () => {
+  const granted = context({ minAvailable: 2 }, 3, 0, { p0: { uid: 'uid-p0', at: 1 } });
+  expect(sumsOf(granted)).toMatchObject({ currentHealthy: 2, disruptionsAllowed: 0 });
+  expect(verdictOn(claim('p0'), granted)).toEqual({ granted: true, free: true });
+  expect(verdictOn({ ...claim('p0'), uid: 'another' }, granted).granted).toBe(false);
+  expect(verdictOn(claim('p1'), granted)).toEqual({
+    granted: false,
+    free: true,
+    cause: 'The disruption budget b needs 2 healthy pods and has 2 currently',
+  });
+});
+
+test('pods that are not ready may leave when enough others are, or when the budget says always', () => {
+  expect(verdictOn(claim('p2', false), context({ minAvailable: 2 }, 2, 1)).granted).toBe(true);
+  expect(verdictOn(claim('p2', false), context({ minAvailable: 3 }, 2, 1)).granted).toBe(false);
+  const always = { minAvailable: 3, unhealthyPodEvictionPolicy: 'AlwaysAllow' };
+  expect(verdictOn(claim('p2', false), context(always, 2, 1))).toEqual({ granted: true, free: true });
+  expect(verdictOn(claim('p1'), context(always, 2, 1)).granted).toBe(false);
+});
+
+test('a budget that has changed since it was counted lets nobody leave', () => {
+  const changed = { ...context({ minAvailable: 0 }, 3), object: budget({ minAvailable: 0 }, 2) };
+  expect(verdictOn(claim('p0'), changed)).toMatchObject({
+    granted: false,
+    cause: 'The disruption budget b is still being processed by the server.',
+    retryAfterSeconds: 10,
+  });
+});
+
+test('a grant ends when the pod leaves, is another one, or has not left in two minutes', () => {
+  const disrupted = { p0: { uid: 'uid-p0', at: 0 }, p1: { uid: 'before', at: 0 }, gone: { uid: 'g', at: 0 } };
+  expect(Object.keys(stillDisrupted(disrupted, counted(3), 119_000))).toEqual(['p0']);
+  expect(stillDisrupted(disrupted, counted(3), 120_000)).toEqual({});
+});
+
+describe('the machine', () => {
+  const stepper = new Stepper(budgetMachine);
+  const start = () => {
+    const made = stepper.start({ object: budget({ minAvailable: 2 }), disrupted: {} } as never);
+    return stepper.step(made, { type: 'budget.counted', counted: counted(3), at: 1_000 } as never);
+  };
+  const claimed = { type: 'budget.claim', ...claim('p0'), at: 2_000 };
+
+  test('grants once, and watches that the pod leaves', () => {
+    const granted = stepper.step(start(), claimed as never);
+    expect([...granted.arm]).toEqual([['disruption.expired', 120_000]]);
+    expect(stepper.step(granted, claimed as never).changed).toBe(false);
+    const other = { ...claimed, ...claim('p1') };
+    expect(stepper.step(granted, other as never).changed).toBe(false);
+    const left = {
+      ...counted(2),
+      present: { p1: 'uid-p1', p2: 'uid-p2' },
+      healthy: ['p1', 'p2'],
+      revision: 9,
+    };
+    const after = stepper.step(granted, { type: 'budget.counted', counted: left, at: 3_000 } as never);
+    expect([after.context as BudgetContext, after.disarm]).toMatchObject([
+      { disrupted: {} },
+      ['disruption.expired'],
+    ]);
+  });
+
+  test('a view that is behind does not bring back who has left', () => {
+    const now = start();
+    const old = { type: 'budget.counted', counted: counted(4, 0, 4), at: 2_000 };
+    expect(stepper.step(now, old as never).changed).toBe(false);
+    const newer = { ...old, counted: counted(4, 0, 6) };
+    expect(stepper.step(now, newer as never).changed).toBe(true);
+    const same = { ...old, counted: counted(3, 0, 7) };
+    expect(stepper.step(now, same as never).changed).toBe(false);
+  });
+
+  test('one that was to leave and stayed is told of, and counts again', () => {
+    const granted = stepper.step(start(), claimed as never);
+    const expired = stepper.step(granted, { type: 'disruption.expired', at: 122_000 } as never);
+    expect(expired.effects).toEqual([
+      {
+        type: 'note',
+        params: {
+          type: 'Warning',
+          reason: 'NotDeleted',
+          message: "Pod p0 was expected by PDB default/b to be deleted but it wasn't",
+        },
+      },
+    ]);
+    expect(sumsOf(expired.context as BudgetContext).disruptionsAllowed).toBe(1);
+  });
+});
+
+test.each([
+  [
+    { minAvailable: 1, maxUnavailable: 1 },
+    /spec: Invalid value: .*: minAvailable and maxUnavailable cannot be both set/,
+  ],
+  [{ minAvailable: -1 }, /spec.minAvailable: Invalid value: -1: must be greater than or equal to 0/],
+  [
+    { maxUnavailable: 'half' },
+    /spec.maxUnavailable: Invalid value: "half": a valid percent string must be a numeric value/,
+  ],
+  [{ maxUnavailable: '101%' }, /spec.maxUnavailable: Invalid value: "101%": must not be greater than 100%/],
+  [
+    { selector: { matchExpressions: [{ key: 'a', operator: 'Near' }] } },
+    /spec.selector.matchExpressions\[0\].operator: Invalid/,
+  ],
+  [{ unhealthyPodEvictionPolicy: 'Never' }, /spec.unhealthyPodEvictionPolicy: Unsupported value: "Never"/],
+])('%j is refused', (spec, words) => {
+  const outcome: any = validate(budget(spec), { strict: true });
+  expect(outcome.left?.message).toMatch(words);
+});

@@ -1,0 +1,157 @@
+// Evictions against budgets, over the whole conversation: door, budget, pod, and the count that follows the view.
+import { hasCode } from '../../../../schemas/errors.ts';
+import type { KubeObject } from '../../../../schemas/object.ts';
+import { BeatingWorld, conditionOf } from '../../../support/beating-world.ts';
+import { podNamed } from '../../../support/kernel-world.ts';
+
+const budget = (spec: object): KubeObject => ({
+  apiVersion: 'policy/v1',
+  kind: 'PodDisruptionBudget',
+  metadata: { name: 'web', namespace: 'default' },
+  spec: { selector: { matchLabels: { app: 'web' } }, ...spec },
+});
+
+async function scene(spec: object | undefined, pods = 3, hosts = 1) {
+  const world = await BeatingWorld.start(2, { hosts });
+  if (spec) await world.clock.until(world.api.create(budget(spec)));
+  for (let index = 0; index < pods; index += 1) {
+    const pod = podNamed(`web-${index}`);
+    pod.metadata.labels = { app: 'web' };
+    await world.clock.until(world.api.create(pod));
+  }
+  await world.pass(3);
+  const status = async () => (await world.clock.until(world.api.get('pdb', 'web'))).status as any;
+  const evict = (name: string, options = {}) =>
+    world.clock.until(
+      world.api.evict(name, options).then(
+        () => 'evicted',
+        (error) => error,
+      ),
+    );
+  return { world, status, evict };
+}
+
+test('pods leave one by one, as the budget allows, and each leaves in good order', async () => {
+  const { world, status, evict } = await scene({ minAvailable: 2 });
+  expect(await status()).toMatchObject({
+    expectedPods: 3,
+    currentHealthy: 3,
+    desiredHealthy: 2,
+    disruptionsAllowed: 1,
+    observedGeneration: 1,
+    conditions: [{ type: 'DisruptionAllowed', status: 'True', reason: 'SufficientPods' }],
+  });
+  const facts = world.facts();
+  expect(await evict('web-0')).toBe('evicted');
+  const refused: any = await evict('web-1');
+  expect(hasCode(refused, 'TOO_MANY_REQUESTS')).toBe(true);
+  expect(refused.message).toBe("Cannot evict pod as it would violate the pod's disruption budget.");
+  expect(refused.details.causes).toEqual([
+    {
+      reason: 'DisruptionBudget',
+      message: 'The disruption budget web needs 2 healthy pods and has 2 currently',
+      field: '',
+    },
+  ]);
+  await world.pass(3);
+  expect(await world.exists('web-0')).toBe(false);
+  expect(facts).toEqual(expect.arrayContaining(['pods.default.web-0.evicted', 'pods.default.web-0.deleted']));
+  expect(await status()).toMatchObject({ expectedPods: 2, disruptionsAllowed: 0 });
+  expect(hasCode(await evict('web-1'), 'TOO_MANY_REQUESTS')).toBe(true);
+});
+
+test.each([1, 3])(
+  'two evictions at the same time never both get the last permission (%i hosts)',
+  async (hosts) => {
+    const { world, evict, status } = await scene({ minAvailable: 3 }, 4, hosts);
+    const outcomes = await Promise.all(['web-0', 'web-1', 'web-2', 'web-3'].map((name) => evict(name)));
+    expect(outcomes.filter((outcome) => outcome === 'evicted')).toHaveLength(1);
+    await world.pass(5);
+    expect(await status()).toMatchObject({ expectedPods: 3, desiredHealthy: 3, disruptionsAllowed: 0 });
+  },
+);
+
+test('an eviction says so on the pod, with its own grace', async () => {
+  const { world, evict } = await scene(undefined, 1);
+  world.lose('n1', 'n2');
+  expect(await evict('web-0', { gracePeriodSeconds: 7 })).toBe('evicted');
+  const pod = await world.pod('web-0');
+  expect(pod.metadata.deletionGracePeriodSeconds).toBe(7);
+  expect(conditionOf(pod, 'DisruptionTarget')).toMatchObject({
+    status: 'True',
+    reason: 'EvictionByEvictionAPI',
+    message: 'Eviction API: evicting',
+  });
+});
+
+test('nothing is asked for who waits, is not there, is another one, or is only tried', async () => {
+  const { world, evict, status } = await scene({ minAvailable: 3 });
+  expect(hasCode(await evict('nobody'), 'NOT_FOUND')).toBe(true);
+  expect(hasCode(await evict('web-0', { preconditions: { uid: 'another' } }), 'CONFLICT')).toBe(true);
+  expect(hasCode(await evict('web-0', { dryRun: true }), 'TOO_MANY_REQUESTS')).toBe(true);
+  await world.clock.until(world.api.patch('pdb', 'web', { spec: { minAvailable: 1 } }));
+  await world.pass(2);
+  expect(await evict('web-0', { dryRun: true })).toBe('evicted');
+  await world.pass(1);
+  expect(await status()).toMatchObject({ expectedPods: 3, disruptionsAllowed: 2 });
+  const waiting = podNamed('waiting', { nodeSelector: { no: 'where' } });
+  waiting.metadata.labels = { app: 'web' };
+  await world.clock.until(world.api.create(waiting));
+  await world.clock.until(world.api.patch('pdb', 'web', { spec: { minAvailable: 9 } }));
+  await world.pass(2);
+  expect(await evict('waiting')).toBe('evicted');
+  expect(await world.exists('waiting')).toBe(false);
+});
+
+test('of pods that nobody would replace it cannot be said how many may be missing: none may leave', async () => {
+  const { world, evict, status } = await scene({ maxUnavailable: 1 });
+  expect(await status()).toMatchObject({
+    disruptionsAllowed: 0,
+    conditions: [{ status: 'False', reason: 'SyncFailed', message: 'found no controllers for pod "web-0"' }],
+  });
+  expect(hasCode(await evict('web-0'), 'TOO_MANY_REQUESTS')).toBe(true);
+  expect(await world.events('CalculateExpectedPodCountFailed')).toEqual([
+    'Failed to calculate the number of expected pods: found no controllers for pod "web-0"',
+  ]);
+});
+
+test('a pod of two budgets cannot be evicted, and says so', async () => {
+  const { world, evict } = await scene({ minAvailable: 1 });
+  const second = { ...budget({ minAvailable: 1 }), metadata: { name: 'second', namespace: 'default' } };
+  await world.clock.until(world.api.create(second));
+  await world.pass(1);
+  expect(((await evict('web-0')) as any).message).toBe(
+    'This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.',
+  );
+});
+
+test('a budget counts on when its host is gone', async () => {
+  const { world, status } = await scene({ minAvailable: 2 }, 3, 2);
+  world.silent.add('h1');
+  world.lose();
+  await world.pass(10);
+  await world.clock.until(world.api.delete('pods', 'web-0'));
+  await world.pass(5);
+  expect(await status()).toMatchObject({ expectedPods: 2, currentHealthy: 2, disruptionsAllowed: 0 });
+});
+
+test('what is no Eviction is refused, and only pods can be evicted', async () => {
+  const { world } = await scene(undefined, 1);
+  const bus = world.network.bus('raw');
+  const ask = async (subject: string, body: object) => {
+    const data = new TextEncoder().encode(JSON.stringify(body));
+    const answer = await world.clock.until(
+      bus.request(`troupe.spec.api.evict.${subject}`, data, { timeoutMs: 5_000 }),
+    );
+    return JSON.parse(new TextDecoder().decode(answer.data)).message;
+  };
+  const eviction = { apiVersion: 'policy/v1', kind: 'Eviction' };
+  expect(await ask('pods.default.web-0', { ...eviction, metadata: { name: 'web-1' } })).toBe(
+    'name in URL does not match name in Eviction object',
+  );
+  expect(await ask('pods.default.web-0', { kind: 'Pod' })).toMatch(/must be an Eviction/);
+  expect(await ask('nodes._.n1', eviction)).toBe('nodes do not support evict');
+  expect(await ask('pods.default.web-0', { ...eviction, deleteOptions: { gracePeriodSeconds: -1 } })).toBe(
+    'deleteOptions.gracePeriodSeconds: Invalid value: -1: must be greater than or equal to 0',
+  );
+});

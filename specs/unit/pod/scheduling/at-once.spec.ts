@@ -1,0 +1,188 @@
+// Whatever pods there are and in whatever order three hosts place them: no node is ever promised more than it has, and
+// the required rules hold in the end.
+import fc from 'fast-check';
+import { Promises } from '../../../../actors/node/agent/resources/promises.ts';
+import { requestsOf } from '../../../../actors/pod/requests.ts';
+import { PlacedPods } from '../../../../actors/pod/scheduling/placed-pods.ts';
+import type { KubeObject } from '../../../../schemas/object.ts';
+import { HOSTS, PlacingHosts } from '../../../support/placing-hosts.ts';
+import { nodeObject, podObject } from '../../../support/scene.ts';
+
+const GIB = 2 ** 30;
+const GPU = 'example.com/gpu';
+const ZONE = 'topology.kubernetes.io/zone';
+const NODES = 4;
+const RUNS = Number(process.env.RUNS ?? 60);
+
+const ROOM = {
+  cpuMillis: 2_000,
+  memoryBytes: 4 * GIB,
+  pods: 5,
+  storageBytes: 8 * GIB,
+  extended: { [GPU]: 2 },
+};
+const ALLOCATABLE = { cpu: '2', memory: '4Gi', pods: '5', 'ephemeral-storage': '8Gi', [GPU]: '2' };
+
+const nodes = Array.from({ length: NODES }, (_, n) =>
+  nodeObject(`n${n}`, { labels: { [ZONE]: n % 2 === 0 ? 'a' : 'b' }, allocatable: ALLOCATABLE }),
+);
+const zoneOf = (node: string) => (Number(node.slice(1)) % 2 === 0 ? 'a' : 'b');
+
+const selecting = (app: string) => ({ topologyKey: ZONE, labelSelector: { matchLabels: { app } } });
+const RULES = {
+  none: {},
+  far: {
+    affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [selecting('far')] } },
+  },
+  spread: {
+    topologySpreadConstraints: [{ ...selecting('spread'), maxSkew: 1, whenUnsatisfiable: 'DoNotSchedule' }],
+  },
+};
+type Rule = keyof typeof RULES;
+
+interface Drawn {
+  readonly rule: Rule;
+  readonly cpu: number;
+  readonly memory: number;
+  readonly storage: number;
+  readonly gpus: number;
+  readonly port: number | undefined;
+}
+
+const drawn: fc.Arbitrary<Drawn> = fc.record({
+  rule: fc.constantFrom<Rule>('none', 'far', 'spread'),
+  cpu: fc.integer({ min: 0, max: 12 }),
+  memory: fc.integer({ min: 0, max: 3 }),
+  storage: fc.integer({ min: 0, max: 5 }),
+  gpus: fc.integer({ min: 0, max: 2 }),
+  port: fc.option(fc.integer({ min: 80, max: 82 }), { nil: undefined, freq: 3 }),
+});
+
+function podOf({ rule, cpu, memory, storage, gpus, port }: Drawn, index: number): KubeObject {
+  const requests = {
+    cpu: `${cpu * 100}m`,
+    memory: `${memory}Gi`,
+    'ephemeral-storage': `${storage}Gi`,
+    ...(gpus > 0 && { [GPU]: String(gpus) }),
+  };
+  const ports = port === undefined ? undefined : [{ containerPort: port, hostPort: port }];
+  return podObject(`p${index}`, { labels: { app: rule }, requests, ports, spec: RULES[rule] });
+}
+
+/** A pod takes its next step, or a host's view takes in some more. */
+const moves = fc.array(
+  fc.oneof(
+    { weight: 3, arbitrary: fc.record({ pod: fc.nat({ max: 11 }) }) },
+    { weight: 1, arbitrary: fc.record({ host: fc.nat({ max: HOSTS - 1 }), shows: fc.nat({ max: 6 }) }) },
+  ),
+  { maxLength: 120 },
+);
+
+const placing = fc.record({ pods: fc.array(drawn, { minLength: 2, maxLength: 12 }), moves });
+
+type Move = { pod: number } | { host: number; shows: number };
+
+/** Takes the moves, then lets all come to rest; looks at the nodes after each. */
+async function played({ pods, moves: all }: { pods: Drawn[]; moves: Move[] }): Promise<PlacingHosts> {
+  const hosts = new PlacingHosts(nodes, Array(NODES).fill(ROOM), pods.map(podOf));
+  for (const move of all) {
+    if ('shows' in move) hosts.show(move.host, move.shows);
+    else await hosts.step(move.pod % pods.length);
+    expectNoneOversold(hosts);
+  }
+  await hosts.finish();
+  expectNoneOversold(hosts);
+  return hosts;
+}
+
+const onNode = ({ pods }: PlacingHosts, node: string) =>
+  pods.filter(({ object }) => (object.spec as { nodeName?: string }).nodeName === node);
+
+function expectNoneOversold(hosts: PlacingHosts): void {
+  for (const { metadata } of nodes) {
+    const all = onNode(hosts, metadata.name).map(({ object }) => requestsOf(object));
+    const sum = (of: (one: (typeof all)[number]) => number) => all.reduce((total, one) => total + of(one), 0);
+    const used = {
+      cpuMillis: sum(({ cpuMillis }) => cpuMillis),
+      memoryBytes: sum(({ memoryBytes }) => memoryBytes),
+      pods: all.length,
+      storageBytes: sum(({ storageBytes = 0 }) => storageBytes),
+      gpus: sum(({ extended = {} }) => extended[GPU] ?? 0),
+    };
+    const ports = all.flatMap(({ hostPorts }) => hostPorts.map(({ port }) => port));
+    const isOversold =
+      used.cpuMillis > ROOM.cpuMillis ||
+      used.memoryBytes > ROOM.memoryBytes ||
+      used.pods > ROOM.pods ||
+      used.storageBytes > ROOM.storageBytes ||
+      used.gpus > ROOM.extended[GPU]!;
+    expect({ node: metadata.name, isOversold: isOversold && used, ports }).toEqual({
+      node: metadata.name,
+      isOversold: false,
+      ports: [...new Set(ports)],
+    });
+  }
+}
+
+const nodeOf = ({ spec }: KubeObject) => (spec as { nodeName?: string }).nodeName;
+
+/** Where the pods of a rule are in the end, in the order of their bindings. */
+function settled({ pods, log }: PlacingHosts, rule: Rule) {
+  return pods
+    .filter(({ object, state }) => state === 'settled' && object.metadata.labels!.app === rule)
+    .map(({ key, object }) => {
+      const last = (value: string) =>
+        log.findLastIndex((entry) => entry.key === key && entry.value === value);
+      return { key, zone: zoneOf(nodeOf(object)!), boundAt: last('bound') };
+    })
+    .sort((left, right) => left.boundAt - right.boundAt);
+}
+
+/**
+ * How many were in the other zone at some time before this one was bound: one that gave way meanwhile may still have been
+ * seen there, and counts as one that was deleted.
+ */
+function elsewhere({ log }: PlacingHosts, zone: string, before: number): number {
+  const there = log.slice(0, before).filter(({ object }) => {
+    const node = nodeOf(object);
+    return object.metadata.labels?.app === 'spread' && node !== undefined && zoneOf(node) !== zone;
+  });
+  return new Set(there.map(({ key }) => key)).size;
+}
+
+function expectFaithful(hosts: PlacingHosts): void {
+  const far = settled(hosts, 'far').map(({ zone }) => zone);
+  const spread = settled(hosts, 'spread');
+  const uneven = spread.filter(({ zone, boundAt }, index) => {
+    const here = spread.slice(0, index + 1).filter((other) => other.zone === zone).length;
+    return here - elsewhere(hosts, zone, boundAt) > 1;
+  });
+  expect({ far, uneven }).toEqual({ far: [...new Set(far)], uneven: [] });
+}
+
+const holds = fc.asyncProperty(placing, async (game) => expectFaithful(await played(game as never)));
+
+test('no node is oversold, anti-affinity and skew hold', async () => {
+  await fc.assert(holds, { numRuns: RUNS, seed: 1 });
+}, 60_000);
+
+test('a pod that does not look again is found', async () => {
+  const { get } = PlacedPods.prototype;
+  PlacedPods.prototype.get = () => undefined;
+  try {
+    expect((await fc.check(holds, { numRuns: 1_000, seed: 1 })).failed).toBe(true);
+  } finally {
+    PlacedPods.prototype.get = get;
+  }
+}, 60_000);
+
+test('a node that promises without counting is found', async () => {
+  const promises = Promises.prototype as unknown as { refusal: () => readonly string[] };
+  const { refusal } = promises;
+  promises.refusal = () => [];
+  try {
+    expect((await fc.check(holds, { numRuns: 1_000, seed: 1 })).failed).toBe(true);
+  } finally {
+    promises.refusal = refusal;
+  }
+}, 60_000);

@@ -1,0 +1,39 @@
+import { answered, explain, type Refusal, wontTake } from '../../../../actors/pod/scheduling/refusals.ts';
+
+const refused = new Map<string, Refusal>([
+  ['a', { reasons: ['Insufficient cpu', 'Insufficient memory'], isFull: true }],
+  ['b', wontTake('node(s) were unschedulable')],
+  ['c', answered(['Insufficient cpu'])],
+]);
+const REASONS =
+  '0/3 nodes are available: 1 Insufficient memory, 1 node(s) were unschedulable, 2 Insufficient cpu.';
+
+test('reasons are counted over the nodes, and why preemption would not help', () => {
+  expect(explain(refused, {})).toBe(
+    `${REASONS} preemption: 0/3 nodes are available: 1 Preemption is not helpful for scheduling, ` +
+      '2 No preemption victims found for incoming pod.',
+  );
+  expect(explain(new Map([['a', wontTake('node(s) did not answer')]]), {})).toBe(
+    '0/1 nodes are available: 1 node(s) did not answer. ' +
+      'preemption: 0/1 nodes are available: 1 Preemption is not helpful for scheduling.',
+  );
+  expect(explain(new Map(), {})).toBe('no nodes available to schedule pods');
+});
+
+test('a pod for which room is being made, and one that may not have any made', () => {
+  expect(explain(refused, { nominated: 'a' })).toBe(REASONS);
+  const words = 'not eligible due to preemptionPolicy=Never.';
+  expect(explain(refused, { words })).toBe(`${REASONS} preemption: ${words}`);
+});
+
+test.each([
+  ['Insufficient memory', true],
+  ['Too many pods', true],
+  ["node(s) didn't match pod anti-affinity rules", true],
+  ["node(s) didn't have free ports for the requested pod ports", true],
+  ['node(s) did not answer', false],
+  ['the node is leaving', false],
+])('a node that answers "%s" is full: %s', (reason, isFull) => {
+  expect(answered([reason])).toEqual({ reasons: [reason], isFull });
+  expect(answered([reason, 'the node is leaving']).isFull).toBe(false);
+});

@@ -1,0 +1,204 @@
+// Whom a pod of higher rank could make leave: as few as possible, the least important, on the node where it costs least.
+import fc from 'fast-check';
+import { planOf } from '../../../../actors/pod/preemption.ts';
+import { victimsOn } from '../../../../actors/pod/scheduling/victims.ts';
+import { wantedOf } from '../../../../actors/pod/scheduling/wanted.ts';
+import type { KubeObject } from '../../../../schemas/object.ts';
+import { nodeObject, type PodParts, podObject, SpecScene } from '../../../support/scene.ts';
+
+const ranked = (name: string, priority: number, cpu: string, more: PodParts = {}): KubeObject =>
+  podObject(name, { ...more, requests: { cpu }, spec: { priority, ...more.spec } });
+
+const startedAt = (hour: number) => ({ status: { startTime: `2026-01-01T0${hour}:00:00Z` } });
+
+function plan(scene: SpecScene, pod: KubeObject) {
+  const wanted = wantedOf(pod);
+  const { refused } = scene.choose(pod);
+  const { nominated, victims, words } = planOf(
+    wanted,
+    { priority: 0, preemptionPolicy: 'PreemptLowerPriority', ...pod.spec },
+    refused,
+    scene.table,
+    scene.view,
+  );
+  return { nominated, victims: victims?.map(({ uid }) => uid.slice(4)), words };
+}
+
+test('as few as possible, and the least important of them', () => {
+  const scene = new SpecScene(nodeObject('n'));
+  scene.bind(ranked('a', 5, '1'), 'n');
+  scene.bind(ranked('b', 1, '1'), 'n');
+  scene.bind(ranked('c', 3, '1'), 'n');
+  scene.bind(ranked('d', 2, '1'), 'n');
+  expect(plan(scene, ranked('high', 10, '2'))).toEqual({
+    nominated: 'n',
+    victims: ['d', 'b'],
+    words: undefined,
+  });
+});
+
+test('one large pod rather than two of which one is more important', () => {
+  const scene = new SpecScene(nodeObject('n'));
+  scene.bind(ranked('large', 1, '3'), 'n');
+  scene.bind(ranked('small', 2, '1'), 'n');
+  expect(plan(scene, ranked('high', 10, '2')).victims).toEqual(['large']);
+});
+
+test.each([
+  ['equals', 5],
+  ['the more important', 6],
+])('never %s', (_what, priority) => {
+  const scene = new SpecScene(nodeObject('n'));
+  scene.bind(ranked('a', priority, '4'), 'n');
+  expect(plan(scene, ranked('high', 5, '2'))).toEqual({
+    nominated: undefined,
+    victims: undefined,
+    words: undefined,
+  });
+});
+
+test('also on the last of many nodes whose pods are all more important', () => {
+  const names = Array.from({ length: 200 }, (_, index) => `n${index}`);
+  const scene = new SpecScene(...names.map((name) => nodeObject(name)));
+  for (const name of names) scene.bind(ranked(`on-${name}`, name === 'n199' ? 1 : 20, '4'), name);
+  expect(plan(scene, ranked('high', 10, '2')).victims).toEqual(['on-n199']);
+});
+
+test('not where it would not help: too small a node, a taint, a label', () => {
+  const scene = new SpecScene(
+    nodeObject('small', { allocatable: { cpu: '1' } }),
+    nodeObject('tainted', { spec: { taints: [{ key: 'gpu', effect: 'NoSchedule' }] } }),
+  );
+  for (const node of ['small', 'tainted']) scene.bind(ranked(`on-${node}`, 1, '1'), node);
+  expect(plan(scene, ranked('high', 10, '2')).nominated).toBeUndefined();
+});
+
+test('the node whose most important victim is the least important, then the fewest, then the youngest', () => {
+  const scene = new SpecScene(...['x', 'y', 'z'].map((name) => nodeObject(name)));
+  scene.bind(ranked('x1', 3, '4'), 'x');
+  scene.bind(ranked('y1', 2, '2'), 'y');
+  scene.bind(ranked('y2', 2, '2'), 'y');
+  scene.bind(ranked('z1', 2, '4', startedAt(1)), 'z');
+  expect(plan(scene, ranked('high', 10, '4')).nominated).toBe('z');
+  scene.show(nodeObject('w'));
+  scene.bind(ranked('w1', 2, '4', startedAt(2)), 'w');
+  expect(plan(scene, ranked('high', 10, '4')).nominated).toBe('w');
+});
+
+test('of equals the one that has run for longer stays', () => {
+  const scene = new SpecScene(nodeObject('n'));
+  scene.bind(ranked('old', 1, '2', startedAt(1)), 'n');
+  scene.bind(ranked('young', 1, '2', startedAt(2)), 'n');
+  expect(plan(scene, ranked('high', 10, '2')).victims).toEqual(['young']);
+});
+
+const budget = (app: string, disruptionsAllowed: number): KubeObject =>
+  ({
+    apiVersion: 'policy/v1',
+    kind: 'PodDisruptionBudget',
+    metadata: { name: app, namespace: 'default' },
+    spec: { selector: { matchLabels: { app } } },
+    status: { disruptionsAllowed },
+  }) as KubeObject;
+
+test('who has a budget is spared where that is possible, and not where it is not', () => {
+  const scene = new SpecScene(nodeObject('n'), budget('kept', 0));
+  scene.bind(ranked('kept', 1, '2', { labels: { app: 'kept' } }), 'n');
+  scene.bind(ranked('free', 2, '2'), 'n');
+  expect(plan(scene, ranked('high', 10, '2')).victims).toEqual(['free']);
+  expect(plan(scene, ranked('high', 10, '4')).victims).toEqual(['free', 'kept']);
+  scene.show(nodeObject('other'));
+  scene.bind(ranked('more', 5, '4'), 'other');
+  expect(plan(scene, ranked('high', 10, '4')).nominated).toBe('other');
+  scene.show(budget('kept', 1));
+  expect(plan(scene, ranked('high', 10, '2')).victims).toEqual(['kept']);
+});
+
+test('pods that repel the newcomer can be made to leave, too', () => {
+  const term = { topologyKey: 'kubernetes.io/hostname', labelSelector: { matchLabels: { app: 'web' } } };
+  const spec = { affinity: { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [term] } } };
+  const scene = new SpecScene(nodeObject('n'));
+  scene.bind(ranked('shy', 1, '1', { spec }), 'n');
+  scene.bind(ranked('other', 1, '1'), 'n');
+  expect(plan(scene, ranked('high', 10, '1', { labels: { app: 'web' } })).victims).toEqual(['shy']);
+});
+
+test('while they leave nobody else has to, and their room is kept from pods of no higher rank', () => {
+  const scene = new SpecScene(nodeObject('n'), nodeObject('m'));
+  scene.bind(ranked('a', 1, '4'), 'm');
+  scene.bind(ranked('b', 2, '4', { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } }), 'n');
+  const high = ranked('high', 10, '3', { status: { nominatedNodeName: 'n' } });
+  scene.show(high);
+  expect(plan(scene, high)).toEqual({
+    nominated: 'n',
+    victims: ['b'],
+    words: 'not eligible due to a terminating pod on the nominated node.',
+  });
+  scene.remove(ranked('b', 2, '4'));
+  expect(scene.ranked(high)).toEqual(['n']);
+  expect(scene.refused(ranked('low', 1, '2'))).toMatchObject({ n: ['Insufficient cpu'] });
+  expect(scene.refused(ranked('equal', 10, '2'))).toMatchObject({ n: ['Insufficient cpu'] });
+  expect(scene.ranked(ranked('higher', 11, '2'))).toEqual(['n']);
+  scene.bind(high, 'n');
+  scene.remove(high);
+  expect(scene.ranked(ranked('low', 1, '2'))).toEqual(['n']);
+});
+
+test('a pod that may not preempt does not', () => {
+  const scene = new SpecScene(nodeObject('n'));
+  scene.bind(ranked('a', 1, '4'), 'n');
+  expect(plan(scene, ranked('high', 10, '2', { spec: { preemptionPolicy: 'Never' } }))).toMatchObject({
+    words: 'not eligible due to preemptionPolicy=Never.',
+  });
+});
+
+test('whatever is there: the pod fits without its victims, and would not if one of them stayed', () => {
+  const pods = fc.array(
+    fc.record({ cpu: fc.integer({ min: 1, max: 40 }), priority: fc.integer({ min: 0, max: 9 }) }),
+    { maxLength: 8 },
+  );
+  fc.assert(
+    fc.property(
+      pods,
+      fc.integer({ min: 1, max: 40 }),
+      fc.integer({ min: 1, max: 9 }),
+      (there, cpu, priority) => {
+        const scene = new SpecScene(nodeObject('n'));
+        let used = 0;
+        for (const [index, one] of there.entries()) {
+          if (used + one.cpu > 40) continue;
+          used += one.cpu;
+          scene.bind(ranked(`p${index}`, one.priority, `${one.cpu}00m`), 'n');
+        }
+        const wanted = wantedOf(ranked('high', priority, `${cpu}00m`));
+        const found = victimsOn(wanted, scene.table, scene.table.node('n')!, [...scene.table.on('n')], []);
+        const sum = (some: readonly { requests: { cpuMillis: number } }[]) =>
+          some.reduce((total, { requests }) => total + requests.cpuMillis, 0);
+        const free = 4_000 - used * 100;
+        const lower = [...scene.table.on('n')].filter((one) => one.priority < priority);
+        if (!found) {
+          expect(cpu * 100 <= free || cpu * 100 > free + sum(lower)).toBe(true);
+          return;
+        }
+        expect(found.victims.every((one) => one.priority < priority)).toBe(true);
+        expect(free + sum(found.victims)).toBeGreaterThanOrEqual(cpu * 100);
+        for (const one of found.victims) {
+          expect(free + sum(found.victims) - one.requests.cpuMillis).toBeLessThan(cpu * 100);
+        }
+      },
+    ),
+  );
+});
+
+test('room that is being made on a node that is lost meanwhile is not waited for', () => {
+  const scene = new SpecScene(nodeObject('lost'), nodeObject('other'));
+  const leaving = { metadata: { deletionTimestamp: '2026-01-01T00:00:00Z' } };
+  scene.bind(ranked('gone', 1, '3', leaving), 'lost');
+  scene.bind(ranked('low', 2, '3'), 'other');
+  const high = ranked('high', 10, '3', { status: { nominatedNodeName: 'lost' } });
+  const words = 'not eligible due to a terminating pod on the nominated node.';
+  expect(plan(scene, high)).toEqual({ nominated: 'lost', victims: ['gone'], words });
+  const taints = [{ key: 'node.kubernetes.io/unreachable', effect: 'NoSchedule' }];
+  scene.show(nodeObject('lost', { spec: { taints } }));
+  expect(plan(scene, high)).toEqual({ nominated: 'other', victims: ['low'], words: undefined });
+});

@@ -1,0 +1,118 @@
+// NetworkPolicies from the API to a node's firewall. specs/system/lab-network-policy.spec.ts sends real packets.
+import { type Agent, startAgent } from '../../../actors/node/agent/agent.ts';
+import {
+  type Firewall,
+  type FirewallRules,
+  UNMANAGED_FIREWALL,
+} from '../../../actors/node/ports/firewall.ts';
+import { blockSpans, includes, merged, spansOf } from '../../../actors/service/network-policy/spans.ts';
+import { simulatedDrivers } from '../../../library/simulated-node.ts';
+import { seededRandom } from '../../../messaging/memory/index.ts';
+import { apiWorld } from '../../support/api-world.ts';
+import { pod } from '../../support/policy-cluster.ts';
+
+class RecordingFirewall implements Firewall {
+  rules: FirewallRules | undefined;
+  isBroken = false;
+
+  async apply(rules: FirewallRules): Promise<undefined> {
+    if (this.isBroken) throw new Error('no memory');
+    this.rules = rules;
+  }
+
+  async isIntact(): Promise<boolean> {
+    return this.rules !== undefined;
+  }
+}
+
+/** One node with a pod, in a namespace with one policy. */
+async function isolatedPod(firewall: Firewall, spec: object = {}, maxPayloadBytes?: number) {
+  const { world, host, client, until } = await apiWorld({}, maxPayloadBytes);
+  const options = { world: world.of('n1'), cluster: world.cluster, node: 'n1', shards: 64 };
+  const drivers = simulatedDrivers(options);
+  const reasons: string[] = [];
+  const start = (): Promise<Agent> =>
+    startAgent({ ...drivers, ...options, firewall, note: (_about, { reason }) => reasons.push(reason) });
+  const agent = await start();
+  await until(agent.ready);
+  await until(client.resource('networkpolicies').create({ metadata: { name: 'test' }, spec }));
+  await until(client.create(pod('web', {}, { nodeName: 'n1' })));
+  await world.clock.advance(1_000);
+  const state = async () => {
+    const { conditions } = (await until(client.resource('nodes').get('n1'))).status!;
+    const { phase } = (await until(client.resource('pods').get('web'))).status!;
+    return [phase, conditions?.find(({ type }) => type === 'NetworkPolicyUnavailable')?.status];
+  };
+  return { clock: world.clock, host, agent, start, state, reasons, runtime: drivers.runtime };
+}
+
+test('no container starts while its rules cannot be written', async () => {
+  const firewall = Object.assign(new RecordingFirewall(), { isBroken: true });
+  const { clock, state, reasons } = await isolatedPod(firewall);
+  expect(await state()).toEqual(['Pending', 'True']);
+  expect(reasons).not.toContain('Created');
+  firewall.isBroken = false;
+  await clock.advance(30_000);
+  expect(await state()).toEqual(['Running', 'False']);
+});
+
+test('a node reports rules that do not fit in a message', async () => {
+  const ports = Array.from({ length: 3_000 }, (_, i) => ({ port: 10_000 + i }));
+  const spec = { ingress: [{ from: [{ podSelector: {} }], ports }] };
+  const { state } = await isolatedPod(new RecordingFirewall(), spec, 140_000);
+  expect(await state()).toEqual(['Pending', 'True']);
+});
+
+test("on another runtime's network the pod runs, and both node and pod report it", async () => {
+  const { state, reasons } = await isolatedPod(UNMANAGED_FIREWALL);
+  expect(await state()).toEqual(['Running', 'True']);
+  expect(reasons).toContain('NetworkPolicyNotEnforced');
+});
+
+test('after a reboot without any host, a pod is isolated at its new address', async () => {
+  const firewall = new RecordingFirewall();
+  const { clock, host, agent, start, runtime } = await isolatedPod(firewall);
+  host.crash();
+  await clock.until(agent.stop({ leavePods: true }));
+  const sandbox = async () =>
+    (await clock.until(runtime.listPodSandbox())).find(({ state }) => state === 'ready')!.id;
+  await clock.until(runtime.stopPodSandbox(await sandbox()));
+  firewall.rules = undefined;
+  const restarted = await start();
+  await clock.advance(15_000);
+  const { ip } = await clock.until(runtime.podSandboxStatus(await sandbox()));
+  expect(firewall.rules).toEqual({ pods: [{ ip, ingress: [] }], addressSets: [] });
+  expect(restarted.pods()).toMatchObject([{ phase: 'Running' }]);
+});
+
+test.each<[object, string[]]>([
+  [{ to: [{ namespaceSelector: {} }], ports: [{ port: 53, protocol: 'UDP' }] }, ['UDP']],
+  [{ ports: [{ port: 'dns-tcp' }] }, ['TCP']],
+  [{ to: [{ namespaceSelector: {} }], ports: [{ port: 80 }] }, []],
+  [{ to: [{ podSelector: {} }] }, []],
+  [{ to: [{ ipBlock: { cidr: '::/0' } }] }, []],
+])('the egress rule %j allows DNS over %j', async (rule, protocols) => {
+  const firewall = new RecordingFirewall();
+  await isolatedPod(firewall, { egress: [rule] });
+  const { pods, addressSets } = firewall.rules!;
+  const [server] = spansOf(pods[0]!.ip.replace(/\d+$/, '1'))[0]!;
+  const allowed = pods[0]!.egress!.filter(
+    ({ peers }) => peers === undefined || includes(addressSets[peers]!, server),
+  );
+  expect(allowed).toMatchObject(protocols.map((protocol) => ({ protocol, ports: [53, 53] })));
+});
+
+test('an ipBlock holds exactly the addresses that no exception holds', () => {
+  const random = seededRandom(1);
+  const below = (bound: number) => random.below(bound);
+  const addresses = Array.from({ length: 70 }, (_, i) => i);
+  for (let round = 0; round < 200; round += 1) {
+    const except = Array.from({ length: below(6) }, () => `0.0.0.${below(64)}/${27 + below(6)}`);
+    const spans = blockSpans({ cidr: '0.0.0.0/26', except });
+    const holes = except.flatMap((one) => spansOf(one));
+    expect(addresses.filter((i) => includes(spans, i))).toEqual(
+      addresses.filter((i) => i < 64 && !includes(holes, i)),
+    );
+    expect(merged([...holes, ...spans])).toEqual([[0, 63]]);
+  }
+});
