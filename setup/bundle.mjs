@@ -1,5 +1,5 @@
 // Bundles the command into dist/bin, the library into dist/lib and the dashboard's page into dist/web.
-// See docs/decisions/0045.
+// See docs/decisions/0045-bundling.md.
 import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';

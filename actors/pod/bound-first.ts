@@ -5,7 +5,7 @@
 // one, and if the pod, beside those, breaks a rule, then it is the later one and gives way. Bindings that
 // came after it are not its business: their pods look for themselves. So of two that break a rule together
 // exactly one leaves, without a lock and without a word between the hosts
-// (docs/decisions/0007-bound-first.md).
+// (docs/decisions/0007-scheduling-conflicts.md).
 import { keyOf } from '../../messaging/identity.ts';
 import type { Bucket, Clock } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';

@@ -1,5 +1,5 @@
 // Plans a preemption from this host's view, and confirms it before any victim is evicted. Hosts plan concurrently, so
-// the order in which nominations are stored decides between them (docs/decisions/0007-bound-first.md).
+// the order in which nominations are stored decides between them (docs/decisions/0007-scheduling-conflicts.md).
 import type { BudgetStatus } from '../../schemas/disruption-budget.ts';
 import type { LabelSelector } from '../../schemas/references.ts';
 import type { View } from '../kernel/store/view.ts';

@@ -25,7 +25,7 @@ export function statecharts(): string {
   return `${[
     '# Statecharts',
     'An arrow without a label is taken when the context calls for it. Kinds that only hold data are left out.\n' +
-      'Order and Database are the [examples](../guides/own-kinds.md).',
+      'Order and Database are the [examples](../guides/custom-kinds.md).',
     ...active.map(({ kind, machine }) => `## ${kind.kind}\n\n${diagram(machine)}`),
   ].join('\n\n')}\n`;
 }

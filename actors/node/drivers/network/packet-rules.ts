@@ -1,5 +1,5 @@
 // Which adapter leads the packets of Services on this machine: ip_vs where the kernel has it and the node can have it
-// to itself, else nftables. See docs/decisions/0043-ipvs-where-it-is.md.
+// to itself, else nftables. See docs/decisions/0043-ipvs-proxy.md.
 import type { PacketRules } from '../../ports/proxy.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { IpvsKernel } from './ipvs/kernel.ts';
