@@ -1,6 +1,8 @@
 // What commands that reach into a pod have in common: which container is meant, in kubectl's words.
+
 import { type Client, containerNamesOf } from '../messaging/client/index.ts';
 import type { Pod } from '../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../schemas/pod/phase.ts';
 import { UsageError } from './errors.ts';
 import type { Session } from './session.ts';
 
@@ -8,7 +10,7 @@ import type { Session } from './session.ts';
 export async function livingPod(client: Client, path: string, doing: string): Promise<Pod> {
   const pod = (await client.get('pods', path)) as Pod;
   const phase = pod.status?.phase;
-  if (phase !== 'Succeeded' && phase !== 'Failed') return pod;
+  if (!isTerminalPhase(phase)) return pod;
   throw new UsageError(`cannot ${doing} a container in a completed pod; current phase is ${phase}`);
 }
 

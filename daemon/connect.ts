@@ -7,6 +7,7 @@ import type { Login } from '../messaging/nats/options.ts';
 import { pickSettings } from '../messaging/nats/settings.ts';
 import type { Clock, Trace, World } from '../messaging/ports.ts';
 import { systemRandom } from '../messaging/system/index.ts';
+import { backOff } from '../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { type Context, loadContext } from './context.ts';
 import { systemCredsBeside } from './join/signed.ts';
@@ -78,7 +79,7 @@ export async function connectFrom(options: ConnectOptions): Promise<ConnectedWor
     } catch (error) {
       if (!hasCode(error, 'UNAVAILABLE') || clock.monotonic() >= until || signal.aborted) throw error;
     }
-    await clock.sleep(Math.min(FIRST_WAIT_MS * 2 ** attempt, MOST_WAIT_MS), signal);
+    await clock.sleep(backOff(attempt, FIRST_WAIT_MS, MOST_WAIT_MS), signal);
   }
 }
 

@@ -1,10 +1,12 @@
 // Waits until a cluster that is being started serves its API and its node takes pods, and says all the while
 // what is being waited for. Gives up in bounded time, or at once when the supervisor is gone, with the last
 // words of the logs.
+
 import { readFileSync } from 'node:fs';
 import { type Client, clientOf } from '../messaging/client/index.ts';
 import type { Clock } from '../messaging/ports.ts';
 import { silentTrace } from '../messaging/system/index.ts';
+import { findCondition, isConditionTrue } from '../schemas/conditions.ts';
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import type { Node } from '../schemas/node.ts';
 import { type ConnectedWorld, connectFrom } from './connect.ts';
@@ -89,12 +91,12 @@ async function nodeOf({ world, context }: ConnectedWorld, { node }: Plan): Promi
 }
 
 export function isReady(node: Node): boolean {
-  return node.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') ?? false;
+  return isConditionTrue(node.status?.conditions, 'Ready');
 }
 
 function readiness(node: Node): string {
   if (isReady(node)) return `node ${node.metadata.name} to start`;
-  const ready = node.status?.conditions?.find(({ type }) => type === 'Ready');
+  const ready = findCondition(node.status?.conditions, 'Ready');
   const why = ready?.message || ready?.reason;
   return `node ${node.metadata.name} to be Ready${why ? `: ${why}` : ''}`;
 }

@@ -1,8 +1,10 @@
 // Keeps the processes of a cluster alive: what dies is started again, after a delay that grows while it keeps
 // dying, and each death is told. It decides nothing about actors or pods, and can itself be killed at any
 // moment: the next supervisor takes over what still runs.
+
 import { join } from 'node:path';
 import type { Clock } from '../messaging/ports.ts';
+import { backOff } from '../schemas/back-off.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { saveContext } from './context.ts';
 import { keepLogsBounded } from './log-rotation.ts';
@@ -126,7 +128,7 @@ async function keep(part: Part, options: SupervisorOptions, started: boolean): P
       log(`${part.name} cannot be started: ${(error as Error).message}`);
     }
     failures = clock.monotonic() - since >= SOUND_MS ? 1 : failures + 1;
-    const delayMs = Math.min(FIRST_DELAY_MS * 2 ** (failures - 1), MOST_DELAY_MS);
+    const delayMs = backOff(failures - 1, FIRST_DELAY_MS, MOST_DELAY_MS);
     log(`restarting ${part.name} in ${delayMs / 1_000} s`);
     await clock.sleep(delayMs, signal);
   }

@@ -13,6 +13,7 @@ import { ManualClock, seededRandom } from '../messaging/memory/index.ts';
 import type { Clock, World } from '../messaging/ports.ts';
 import { systemClock, systemRandom } from '../messaging/system/index.ts';
 import { scrape } from '../messaging/telemetry/scrape.ts';
+import { isConditionTrue } from '../schemas/conditions.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { ClusterFaults, type Member } from './cluster-faults.ts';
 import { type ClusterOptions, checkClusterOptions } from './cluster-options.ts';
@@ -288,5 +289,5 @@ function isReady(view: View, node: string): boolean {
   const status = seen?.record.object.status as
     | { conditions?: { type: string; status: string }[] }
     | undefined;
-  return status?.conditions?.some(({ type, status: value }) => type === 'Ready' && value === 'True') ?? false;
+  return isConditionTrue(status?.conditions, 'Ready');
 }

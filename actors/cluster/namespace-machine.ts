@@ -2,6 +2,7 @@
 // never touches the world.
 
 import { assign, setup } from 'xstate';
+import { backOff } from '../../schemas/back-off.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { effect, kernelEffects, machineTypes } from '../kernel/registry/machine-types.ts';
 
@@ -18,7 +19,7 @@ export const namespaceMachine = setup({
     drain: effect(),
     count: assign({ rounds: ({ context }) => (context.rounds ?? 0) + 1 }),
   },
-  delays: { again: ({ context }) => Math.min(500 * 2 ** Math.min(context.rounds ?? 0, 10), 10_000) },
+  delays: { again: ({ context }) => backOff(context.rounds ?? 0, 500, 10_000) },
 }).createMachine({
   id: 'namespace',
   context: ({ input }) => input,

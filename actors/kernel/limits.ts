@@ -74,8 +74,3 @@ export const KERNEL_LIMITS: KernelLimits = {
   maxPods: 60_000,
   terminatedPodThreshold: 12_500,
 };
-
-/** A growing delay: `firstMs` doubled per attempt, never over `mostMs`. */
-export function backOff(attempt: number, firstMs: number, mostMs: number): number {
-  return Math.min(firstMs * 2 ** Math.min(attempt, 30), mostMs);
-}

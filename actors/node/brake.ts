@@ -2,6 +2,7 @@
 // Every host works out the same queue from its view, and only the host that holds the Node at its head acts; the next
 // one's turn comes when the view shows the former's taint. So two hosts are no faster than one, and a view that lags
 // makes them slower. Time is measured where news arrives, never by comparing clocks.
+import { findCondition } from '../../schemas/conditions.ts';
 import type { SourceHost } from '../kernel/dispatch/watch.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
 import type { NodeContext } from './machine.ts';
@@ -75,9 +76,7 @@ export class Brake {
     const { isEvicting = false, evictedAt } = actor.context as Partial<NodeContext>;
     const isReady = readinessIn(conditions) === 'True';
     const zone = zoneOf(object);
-    const ready = conditions.find(({ type }) => type === 'Ready') as
-      | { lastTransitionTime?: string }
-      | undefined;
+    const ready = findCondition(conditions, 'Ready') as { lastTransitionTime?: string } | undefined;
     const turnedAt = before?.isReady === isReady ? before.turnedAt : at;
     this.nodes.set(key, {
       key,

@@ -1,4 +1,5 @@
 // What users see of a node: what its agent said of the machine, and whether its heartbeat is heard. Pure.
+import { findCondition } from '../../schemas/conditions.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';
 import { joinedStatus } from './client-status.ts';
@@ -31,10 +32,10 @@ export function conditionsIn(context: NodeContext, value: string): Condition[] {
       lastTransitionTime,
     };
     const others = conditions.filter(({ type }) => !REPORTED.includes(type));
-    const known = REPORTED.map((type) => conditions.find((one) => one.type === type) ?? { type });
+    const known = REPORTED.map((type) => findCondition(conditions, type) ?? { type });
     return [...others, ...known.map((condition) => ({ ...condition, ...unknown }))];
   }
-  if (value === 'undescribed' && conditions.some(({ type }) => type === 'Ready')) return conditions;
+  if (value === 'undescribed' && findCondition(conditions, 'Ready')) return conditions;
   const message = 'the node has no pod CIDR yet';
   const ready = { type: 'Ready', status: 'False', reason: 'NodeNotReady', message, lastTransitionTime };
   return [...conditions.filter(({ type }) => type !== 'Ready'), ready];

@@ -1,5 +1,6 @@
 // The taints that Troupe itself puts on a node, worked out from its conditions as Kubernetes' node controllers do it:
 // NoSchedule at once, NoExecute when the brake allows it. Those of users stay as they are. Pure.
+import { findCondition } from '../../schemas/conditions.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Taint } from '../../schemas/pod/affinity.ts';
 import { timestamp } from '../../schemas/time.ts';
@@ -44,7 +45,7 @@ export function expelling(taints: readonly Taint[]): Taint[] {
 
 /** `True`, `False`, `Unknown`; a node that says nothing of it is not ready. */
 export function readinessIn(conditions: readonly Condition[]): string {
-  return conditions.find(({ type }) => type === 'Ready')?.status ?? 'False';
+  return findCondition(conditions, 'Ready')?.status ?? 'False';
 }
 
 /** The node with the taints its conditions ask for; the same object when it has them already. */

@@ -1,5 +1,6 @@
 // What a pod's actor keeps when it is placed, and what it forgets when it is not where it was bound any more.
 // Pure.
+import { backOff } from '../../schemas/back-off.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
 import type { PodEvent } from './events.ts';
@@ -67,7 +68,7 @@ export function backOffMs({
   nominated,
 }: Pick<PodContext, 'attempts' | 'asked' | 'nominated'>): number {
   const mostMs = nominated !== undefined || Object.keys(asked).length > 0 ? 10_000 : 300_000;
-  return Math.min(1_000 * 2 ** Math.min(Math.max(attempts - 1, 0), 20), mostMs);
+  return backOff(Math.max(attempts - 1, 0), 1_000, mostMs);
 }
 
 function withoutNode(object: KubeObject): KubeObject {

@@ -1,6 +1,7 @@
 // Conditions of a pod that others than its node set, and what they mean: readiness gates. The node says
 // whether the containers are ready; whether the pod is depends on its gates, too. Pure.
 
+import { findCondition } from '../../schemas/conditions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../../schemas/same-json.ts';
@@ -65,11 +66,11 @@ export function readyOf(
   reported: ReportedStatus | undefined,
   foreign: readonly Condition[],
 ): Condition | undefined {
-  const ready = reported?.conditions?.find(({ type }) => type === 'Ready');
+  const ready = findCondition(reported?.conditions, 'Ready');
   const { readinessGates = [] } = (object.spec ?? {}) as { readinessGates?: { conditionType: string }[] };
   if (ready?.status !== 'True' || readinessGates.length === 0) return ready;
   const sentences = readinessGates.flatMap(({ conditionType }) => {
-    const gate = foreign.find(({ type }) => type === conditionType);
+    const gate = findCondition(foreign, conditionType);
     const name = `pod readiness gate "${conditionType}"`;
     if (!gate) return [`corresponding condition of ${name} does not exist.`];
     return gate.status === 'True' ? [] : [`the status of ${name} is not "True", but ${gate.status}`];

@@ -3,6 +3,7 @@
 // named delay.
 
 import { and, assign, cancel, enqueueActions, raise, setup } from 'xstate';
+import { backOff } from '../../schemas/back-off.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import { withEnd } from '../kernel/api/verbs.ts';
@@ -32,7 +33,7 @@ export type { PodContext };
 const UPDATE_RETRY_MS = 5_000;
 
 const grow = (firstMs: number, mostMs: number) => (arg: { context: PodContext }) =>
-  Math.min(firstMs * 2 ** Math.min(arg.context.attempts, 20), mostMs);
+  backOff(arg.context.attempts, firstMs, mostMs);
 
 type Enqueue = any;
 

@@ -1,6 +1,7 @@
 // What users see of a pod: the node's report, joined with what only the Pod actor knows (its placement). Also
 // what of a report is news. Pure.
 
+import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';
@@ -80,7 +81,7 @@ function scheduledCondition({
 }
 
 export function isEnded(status: ReportedStatus): boolean {
-  return status.phase === 'Succeeded' || status.phase === 'Failed';
+  return isTerminalPhase(status.phase);
 }
 
 /** What is known of a pod when facts are made of it: its report, and whether it is ready by its gates, too. */

@@ -1,7 +1,9 @@
 // Garbage collection of terminated pods. When the cluster has more than `terminatedPodThreshold`, the excess pods
 // delete themselves: evicted pods first, then the oldest. Every host derives the same order from its view.
+
 import type { AnyEventObject } from 'xstate';
 import type { Timer } from '../../messaging/ports.ts';
+import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import type { PodStatus } from '../../schemas/pod/pod-status.ts';
 import { readModel } from '../kernel/dispatch/read-model.ts';
 import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
@@ -78,7 +80,7 @@ export const terminatedPods = readModel((host, notify) => new TerminatedPods(hos
 function terminatedOf({ key, record: { object } }: ViewEntry): Terminated | undefined {
   const { phase, reason } = (object.status ?? {}) as PodStatus;
   const { uid, creationTimestamp, deletionTimestamp } = object.metadata;
-  if ((phase !== 'Succeeded' && phase !== 'Failed') || deletionTimestamp) return undefined;
+  if (!isTerminalPhase(phase) || deletionTimestamp) return undefined;
   return { key, uid, isEvicted: reason === 'Evicted', createdAt: creationTimestamp ?? '' };
 }
 

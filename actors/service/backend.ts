@@ -1,7 +1,10 @@
 // A pod as Services see it: where it is, whether it takes connections, what its ports are called. Pure.
+
+import { findCondition } from '../../schemas/conditions.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import type { Endpoint, SlicePort } from '../../schemas/service/endpoint-slice.ts';
 import type { EndpointAddress } from '../../schemas/service/endpoints.ts';
 import type { Service } from '../../schemas/service/kind.ts';
@@ -26,8 +29,8 @@ export interface Backend {
 export function backendOf(object: KubeObject): Backend | undefined {
   const { metadata, spec, status } = object as Pod;
   const ip = status?.podIPs?.[0]?.ip || status?.podIP;
-  if (!ip || status?.phase === 'Succeeded' || status?.phase === 'Failed') return undefined;
-  const ready = status?.conditions?.find(({ type }) => type === 'Ready');
+  if (!ip || isTerminalPhase(status?.phase)) return undefined;
+  const ready = findCondition(status?.conditions, 'Ready');
   return {
     namespace: metadata.namespace ?? '',
     name: metadata.name,

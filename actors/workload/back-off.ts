@@ -1,6 +1,6 @@
 // How every workload slows down when the API refuses to create its pods, ReplicaSets or Jobs.
+import { backOff } from '../../schemas/back-off.ts';
 import type { ObserveScope } from '../kernel/dispatch/observation.ts';
-import { backOff } from '../kernel/limits.ts';
 
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 300_000;

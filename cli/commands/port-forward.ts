@@ -1,7 +1,9 @@
 // `troupe port-forward`: local ports that lead into a pod, or one of a Service, until Ctrl-C or the end of the pod.
+
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { type CommandDefinition, several } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { forwardConnection } from '../forward/connection.ts';
@@ -123,7 +125,7 @@ async function untilOver(session: Session, client: Client, pod: Pod, signal: Abo
     if (object.metadata.name !== name) continue;
     if (type === 'DELETED' || object.metadata.uid !== uid) throw lost(name, 'it was deleted');
     const { phase } = (object as Pod).status ?? {};
-    if (phase === 'Succeeded' || phase === 'Failed') throw lost(name, `its phase is ${phase}`);
+    if (isTerminalPhase(phase)) throw lost(name, `its phase is ${phase}`);
     isThere = true;
   }
   return session.io.signal.aborted ? 130 : 0;

@@ -1,9 +1,11 @@
 // A pod in words, laid out as kubectl does.
 
 import { ageOf } from '../../schemas/columns/age.ts';
+import { findCondition } from '../../schemas/conditions.ts';
 import type { Event } from '../../schemas/event.ts';
 import { controllerOf } from '../../schemas/owner.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { type Container, describeContainers, describeResources } from './container.ts';
 import { describeEvents } from './events.ts';
 import type { Page } from './page.ts';
@@ -50,7 +52,7 @@ function describeHead(page: Page, { metadata, spec, status = {} }: Pod): void {
   if (status.startTime) page.field(0, 'Start Time', page.time(status.startTime));
   page.map('Labels', metadata.labels);
   page.annotations(metadata.annotations);
-  const ended = status.phase === 'Failed' || status.phase === 'Succeeded';
+  const ended = isTerminalPhase(status.phase);
   if (metadata.deletionTimestamp && !ended) {
     page.field(0, 'Status', `Terminating (lasts ${ageOf(metadata.deletionTimestamp, page.setting.nowMs)})`);
     page.field(0, 'Termination Grace Period', `${metadata.deletionGracePeriodSeconds ?? 0}s`);
@@ -73,7 +75,7 @@ function describeConditions(page: Page, { spec, status = {} }: Pod): void {
   const gates = spec?.readinessGates ?? [];
   if (gates.length > 0) page.line(0, 'Readiness Gates:\n  Type\tStatus');
   for (const { conditionType } of gates) {
-    const found = conditions.find(({ type }) => type === conditionType);
+    const found = findCondition(conditions, conditionType);
     page.line(1, `${conditionType} \t${found?.status ?? '<none>'} `);
   }
   if (conditions.length > 0) page.line(0, 'Conditions:\n  Type\tStatus');

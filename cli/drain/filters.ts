@@ -1,6 +1,8 @@
 // Which pods of a node a drain takes away, which it leaves, and which are in its way: kubectl's rules and words. Pure.
+
 import { controllerOf } from '../../schemas/owner.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 
 export interface FilterOptions {
   readonly ignoreDaemonsets: boolean;
@@ -75,5 +77,5 @@ function verdictOn(pod: Pod, options: FilterOptions): Verdict {
 }
 
 function hasEnded({ status }: Pod): boolean {
-  return status?.phase === 'Succeeded' || status?.phase === 'Failed';
+  return isTerminalPhase(status?.phase);
 }

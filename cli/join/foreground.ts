@@ -1,11 +1,12 @@
 // Joining as a process in the foreground does it, as one that systemd or a lab's machine starts at each boot: by its
 // token the first time, and with the credential from then on. Waits for the cluster, since machines start in any
 // order.
+
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
-import { backOff } from '../../actors/kernel/limits.ts';
 import { hasJoined, joinCluster } from '../../daemon/join/join.ts';
 import { makePlace } from '../../daemon/place.ts';
 import type { Clock, Trace } from '../../messaging/ports.ts';
+import { backOff } from '../../schemas/back-off.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Io } from '../io.ts';
 import { givenToken, isGiven, type TokenFlags } from './given-token.ts';

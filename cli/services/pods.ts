@@ -3,6 +3,7 @@
 
 import type { Client } from '../../messaging/client/index.ts';
 import { selectorText } from '../../schemas/columns/workloads.ts';
+import { findCondition } from '../../schemas/conditions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -134,7 +135,7 @@ function byHope(left: Pod, right: Pod): number {
 
 /** The greater at the first difference, the likelier it answers. */
 function hopeOf({ metadata, spec, status }: Pod): (number | boolean)[] {
-  const ready = status?.conditions?.find(({ type }) => type === 'Ready');
+  const ready = findCondition(status?.conditions, 'Ready');
   const restarts = (status?.containerStatuses ?? []).map(({ restartCount = 0 }) => restartCount);
   const before = (time: string | undefined | null) => -Date.parse(time ?? '2100-01-01T00:00:00Z');
   return [

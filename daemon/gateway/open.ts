@@ -2,10 +2,10 @@
 // and tried again, and never the host's end.
 
 import { existsSync, readFileSync } from 'node:fs';
-import { backOff } from '../../actors/kernel/limits.ts';
 import type { Gateway, Tls } from '../../gateway/index.ts';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import type { World } from '../../messaging/ports.ts';
+import { backOff } from '../../schemas/back-off.ts';
 import { within } from '../host-process.ts';
 import { isLoopback, writePrivate } from '../nats-server/index.ts';
 import { type Place, type Plan, placeOf, readPlan } from '../place.ts';

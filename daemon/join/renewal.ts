@@ -1,14 +1,15 @@
 // Renews the credential of a process that joined, over its own connection, when half of its time is over. What is
 // written is read at the next connection: when the server ends the one whose credential has run out, it comes back
 // with this.
+
 import { existsSync, readFileSync } from 'node:fs';
 import type { Joined } from '../../actors/cluster/joining/desk.ts';
-import { backOff } from '../../actors/kernel/limits.ts';
 import { answerOf } from '../../messaging/envelope.ts';
 import { readCreds } from '../../messaging/nats/trust.ts';
 import type { Member } from '../../messaging/permissions.ts';
 import type { Bus, Clock, Trace } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
+import { backOff } from '../../schemas/back-off.ts';
 import { type Context, saveContext } from '../context.ts';
 import { keepSigned, systemCredsBeside } from './signed.ts';
 

@@ -1,7 +1,9 @@
 // API aggregation: proxies the group versions of APIServices to their extension API servers, with the user in the
 // X-Remote headers, and adds their resources to discovery.
+
 import { fetchText, type HttpTarget } from '../../messaging/system/http.ts';
 import { ADMINISTRATORS, type UserInfo } from '../../schemas/access/user.ts';
+import { findCondition } from '../../schemas/conditions.ts';
 import { byPriority } from '../../schemas/custom/custom-kind.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { APIService } from '../../schemas/extension/api-service.ts';
@@ -109,7 +111,7 @@ export class Aggregation {
 }
 
 function conditionOf({ status }: APIService) {
-  return status?.conditions?.find(({ type }) => type === 'Available');
+  return findCondition(status?.conditions, 'Available');
 }
 
 function headersOf({ username, groups, extra = {} }: UserInfo): Upstream['headers'] {

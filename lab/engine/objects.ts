@@ -1,4 +1,5 @@
 // The stored objects of a cluster under test with the states of their actors. The world writes, the engine reads.
+import { isConditionTrue } from '../../schemas/conditions.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 
 export interface StoredObject {
@@ -82,7 +83,7 @@ export function labelOf(object: Pick<KubeObject, 'kind' | 'metadata'>): string {
 
 export function hasCondition({ status }: { readonly status?: unknown }, type: string): boolean {
   const { conditions } = (status ?? {}) as { conditions?: { type: string; status: string }[] };
-  return Array.isArray(conditions) && conditions.some((one) => one.type === type && one.status === 'True');
+  return Array.isArray(conditions) && isConditionTrue(conditions, type);
 }
 
 /** The active states of a state value as dotted paths, each parent before its children. */

@@ -1,4 +1,5 @@
 // What an invariant sees: the stored objects, the states of their actors, and what is really running.
+
 import type { TypedKind } from '../../messaging/client/handle.ts';
 import type { Kinds } from '../../messaging/client/kind-types.ts';
 import { kindNamed } from '../../messaging/client/target.ts';
@@ -6,6 +7,7 @@ import type { KindTable } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { matches, parseSelector } from '../../schemas/selector.ts';
 import { hasCondition, type StoredObject } from './objects.ts';
 import type { LabWorld, RunningContainer } from './world.ts';
@@ -94,5 +96,5 @@ export class ClusterState {
 }
 
 export function isFinished({ status }: Pod): boolean {
-  return status?.phase === 'Succeeded' || status?.phase === 'Failed';
+  return isTerminalPhase(status?.phase);
 }

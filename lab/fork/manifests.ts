@@ -1,7 +1,9 @@
 // Turns the stored objects of a cluster back into manifests, without what the cluster created or assigned.
+
 import { HOSTED } from '../../schemas/custom/definition.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { hasCondition, pathOf } from '../engine/objects.ts';
 import type { NodeLayout } from '../scenarios/scenario.ts';
 
@@ -74,7 +76,7 @@ function isBuiltIn(object: Stored): boolean {
 
 function hasEnded(object: Stored): boolean {
   if (object.metadata.deletionTimestamp) return true;
-  if (object.kind === 'Pod') return ['Succeeded', 'Failed'].includes(object.status?.phase);
+  if (object.kind === 'Pod') return isTerminalPhase(object.status?.phase);
   return object.kind === 'Job' && (hasCondition(object, 'Complete') || hasCondition(object, 'Failed'));
 }
 

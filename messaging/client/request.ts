@@ -2,6 +2,7 @@
 // own ID, so the cluster applies it once however often it arrives. A refused request is not sent again.
 
 import type { UserInfo } from '../../schemas/access/user.ts';
+import { backOff } from '../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { ACCESS_VERB } from '../access.ts';
@@ -196,6 +197,6 @@ function warned({ onWarning }: Requester, { headers }: Message): string[] {
 /** Grows with each failure; drawn from the upper half, so that many clients do not come at once. */
 export function pauseAfter(attempt: number, random: Random): number {
   const { firstPauseMs, longestPauseMs } = CLIENT_LIMITS;
-  const fullMs = Math.min(firstPauseMs * 2 ** attempt, longestPauseMs);
+  const fullMs = backOff(attempt, firstPauseMs, longestPauseMs);
   return fullMs / 2 + random.next() * (fullMs / 2);
 }

@@ -10,6 +10,7 @@
 //
 // Without `fromRevision` the newest entry of each key comes first. It is complete when the server has nothing more
 // waiting, or when a revision appears that is newer than the bucket was when the watch began.
+import { backOff } from '../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { WatchEvent, WatchOptions } from '../ports.ts';
 import { Attachment } from './attachment.ts';
@@ -147,6 +148,6 @@ async function streamInfo(input: StreamWatchInput, end: AbortSignal): Promise<St
 
 async function pause(input: StreamWatchInput, failures: number, end: AbortSignal): Promise<void> {
   const { clock, random } = input.link;
-  const longestMs = Math.min(RETRY_MAX_MS, RETRY_MIN_MS * 2 ** (failures - 1));
+  const longestMs = backOff(failures - 1, RETRY_MIN_MS, RETRY_MAX_MS);
   await clock.sleep(longestMs * (0.5 + random.next() / 2), end);
 }

@@ -1,5 +1,6 @@
 // The columns of the core kinds, as Kubernetes has them.
 
+import { findCondition, isConditionTrue } from '../conditions.ts';
 import type { ConfigMap } from '../config-map.ts';
 import type { DisruptionBudget } from '../disruption-budget.ts';
 import type { Node } from '../node.ts';
@@ -37,10 +38,7 @@ export const POD: readonly Column[] = [
 function gates(pod: Pod): string {
   const wanted = pod.spec?.readinessGates ?? [];
   if (wanted.length === 0) return NONE;
-  const isTrue = (type: string) =>
-    (pod.status?.conditions ?? []).some(
-      (condition) => condition.type === type && condition.status === 'True',
-    );
+  const isTrue = (type: string) => isConditionTrue(pod.status?.conditions, type);
   return `${wanted.filter(({ conditionType }) => isTrue(conditionType)).length}/${wanted.length}`;
 }
 
@@ -66,7 +64,7 @@ export const NODE: readonly Column[] = [
 ];
 
 function nodeStatusWord(node: Node): string {
-  const ready = node.status?.conditions?.find(({ type }) => type === 'Ready');
+  const ready = findCondition(node.status?.conditions, 'Ready');
   const word = ready ? (ready.status === 'True' ? 'Ready' : 'NotReady') : 'Unknown';
   return node.spec?.unschedulable ? `${word},SchedulingDisabled` : word;
 }

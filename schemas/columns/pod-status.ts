@@ -1,6 +1,9 @@
 // What kubectl shows of a pod in READY, STATUS and RESTARTS: one word that tells why a pod is not simply
 // running. Pure.
+
+import { findCondition } from '../conditions.ts';
 import type { Pod } from '../pod/kind.ts';
+import { isTerminalPhase } from '../pod/phase.ts';
 import type { ContainerStatus } from '../pod/pod-status.ts';
 import { parseTimestamp } from '../time.ts';
 import { humanDuration } from './age.ts';
@@ -28,7 +31,7 @@ export function summarise(pod: Pod, nowMs: number): PodSummary {
   const sidecars = new Set(inits.filter((c) => c.restartPolicy === 'Always').map(({ name }) => name));
   const total = (pod.spec?.containers ?? []).length + sidecars.size;
   const tally: Tally = { reason: status.reason || phase, ready: 0, restarts: 0, lastRestartMs: 0 };
-  const scheduled = conditionOf(pod, 'PodScheduled');
+  const scheduled = findCondition(pod.status?.conditions, 'PodScheduled');
   if (scheduled?.reason === 'SchedulingGated') tally.reason = 'SchedulingGated';
 
   const sidecarTally: Tally = { ...tally };
@@ -39,7 +42,7 @@ export function summarise(pod: Pod, nowMs: number): PodSummary {
     tally,
     sidecarTally,
   );
-  if (!initializing || conditionOf(pod, 'Initialized')?.status === 'True') {
+  if (!initializing || findCondition(pod.status?.conditions, 'Initialized')?.status === 'True') {
     // Restarts of finished init containers do not matter any more; those of sidecars do.
     tally.restarts = sidecarTally.restarts;
     tally.lastRestartMs = sidecarTally.lastRestartMs;
@@ -47,7 +50,7 @@ export function summarise(pod: Pod, nowMs: number): PodSummary {
   }
   if (pod.metadata.deletionTimestamp) {
     if (status.reason === 'NodeLost') tally.reason = 'Unknown';
-    else if (phase !== 'Succeeded' && phase !== 'Failed') tally.reason = 'Terminating';
+    else if (!isTerminalPhase(phase)) tally.reason = 'Terminating';
   }
   const ago = tally.lastRestartMs > 0 ? ` (${humanDuration(nowMs - tally.lastRestartMs)} ago)` : '';
   return {
@@ -97,7 +100,7 @@ function countContainers(pod: Pod, statuses: readonly ContainerStatus[], tally: 
     }
   }
   if (tally.reason !== 'Completed' || !running) return;
-  tally.reason = conditionOf(pod, 'Ready')?.status === 'True' ? 'Running' : 'NotReady';
+  tally.reason = findCondition(pod.status?.conditions, 'Ready')?.status === 'True' ? 'Running' : 'NotReady';
 }
 
 function countRestarts(container: ContainerStatus, tally: Tally): void {
@@ -109,8 +112,4 @@ function countRestarts(container: ContainerStatus, tally: Tally): void {
 
 function exitWord({ signal, exitCode }: { signal?: number; exitCode: number }): string {
   return signal ? `Signal:${signal}` : `ExitCode:${exitCode}`;
-}
-
-function conditionOf(pod: Pod, type: string) {
-  return pod.status?.conditions?.find((condition) => condition.type === type);
 }

@@ -1,4 +1,5 @@
 // The columns of workloads, as kubectl prints them.
+import { isConditionTrue } from '../conditions.ts';
 import type { KubeObject } from '../object.ts';
 import { orThrow } from '../or-throw.ts';
 import { controllerOf } from '../owner.ts';
@@ -82,8 +83,7 @@ const JOB: readonly Column[] = [
 ];
 
 function jobStatusWord({ metadata, status }: Job): string {
-  const isTrue = (type: string) =>
-    status?.conditions?.some((condition) => condition.type === type && condition.status === 'True');
+  const isTrue = (type: string) => isConditionTrue(status?.conditions, type);
   if (isTrue('Complete')) return 'Complete';
   if (isTrue('Failed')) return 'Failed';
   if (metadata.deletionTimestamp !== undefined) return 'Terminating';

@@ -1,11 +1,12 @@
 // Quota admission: before a write is committed, it reserves its additional usage with each quota of the namespace.
+
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
+import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { ResourceQuota } from '../../../schemas/resource-quota.ts';
 import { forbidden } from '../../kernel/admission/objects.ts';
 import type { AdmissionHost, AdmissionPlugin, AdmissionRequest } from '../../kernel/admission/plugin.ts';
-import { backOff } from '../../kernel/limits.ts';
 import { type Amounts, increase } from '../amounts.ts';
 import { sortedEntriesIn } from '../namespaced.ts';
 import type { QuotaReserve, ReserveAnswer } from './events.ts';

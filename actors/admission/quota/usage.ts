@@ -1,9 +1,11 @@
 // What an object uses of a quota, and what all stored objects of a namespace use.
+
 import { fromToken, idOfKey, toToken } from '../../../messaging/identity.ts';
 import { groupOf } from '../../../schemas/kind.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import {
   COUNTED_RESOURCES,
@@ -68,7 +70,7 @@ function podUsage({ metadata, spec: given, status }: Pod, amounts: Record<string
     PriorityClass: spec.priorityClassName ?? '',
     CrossNamespacePodAffinity: crossesNamespaces(spec),
   };
-  if (status?.phase === 'Succeeded' || status?.phase === 'Failed') return { amounts: ENDED_POD, scopes };
+  if (isTerminalPhase(status?.phase)) return { amounts: ENDED_POD, scopes };
   for (const [name, amount] of Object.entries(sum([podTotal(spec, 'requests'), spec.overhead]))) {
     amounts[`requests.${name}`] = amount;
     if (!name.includes('/')) amounts[name] = amount;

@@ -1,7 +1,8 @@
 // The decisions of a CustomResourceDefinition: it is established until it is deleted, and then waits for its objects.
+
 import { assign, setup } from 'xstate';
+import { backOff } from '../../../schemas/back-off.ts';
 import type { CustomResourceDefinition } from '../../../schemas/custom/definition.ts';
-import { backOff } from '../../kernel/limits.ts';
 import { effect, machineTypes } from '../../kernel/registry/machine-types.ts';
 
 export interface DefinitionContext {

@@ -1,6 +1,8 @@
 // Who has joined: a name, and the public key that its credentials are made for. The record is what makes a name one
 // machine's. Pure.
+
 import type { ActorId } from '../../../messaging/identity.ts';
+import { isConditionTrue } from '../../../schemas/conditions.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
@@ -120,5 +122,5 @@ export function checkFree(
 
 function isReady({ status }: KubeObject): boolean {
   const { conditions = [] } = (status ?? {}) as { conditions?: { type: string; status: string }[] };
-  return conditions.some(({ type, status: value }) => type === 'Ready' && value === 'True');
+  return isConditionTrue(conditions, 'Ready');
 }

@@ -2,7 +2,7 @@
 // and after `intensity` failures within `periodMs` the actor is quarantined. Quarantine is per actor: every other one
 // goes on. An effect that fails is no error of the actor and never comes here.
 
-import { backOff } from '../limits.ts';
+import { backOff } from '../../../schemas/back-off.ts';
 import type { ActorLimits } from '../registry/definition.ts';
 
 export type Verdict = { readonly type: 'retry'; readonly delayMs: number } | { readonly type: 'quarantine' };

@@ -7,8 +7,8 @@
 // its own record changes and when a host takes over its shard, which is why the queue need not survive a crash.
 
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
+import { backOff } from '../../../schemas/back-off.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { backOff } from '../limits.ts';
 import type { ActorDefinition } from '../registry/definition.ts';
 import type { Registry } from '../registry/registry.ts';
 import type { Router } from '../sharding/router.ts';

@@ -1,7 +1,8 @@
 // A coalescing queue of actor keys. A key is queued at most once and processed by one call at a time, so the queue
 // never holds more than the host has actors. A key that fails is retried with a growing delay.
+
 import type { Clock, Timer } from '../../../messaging/ports.ts';
-import { backOff } from '../limits.ts';
+import { backOff } from '../../../schemas/back-off.ts';
 
 export interface Processed {
   /** Queue the key again after this time. */

@@ -2,10 +2,11 @@
 // heartbeat (hosts.ts), so that claims need no renewal of their own and are written only when a shard changes hands.
 // A claim may be wrong for a moment: correctness never depends on it, only the compare-and-set of records does (see
 // activation.ts).
+
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bucket, Clock, Entry, Trace } from '../../../messaging/ports.ts';
+import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import { backOff } from '../limits.ts';
 import type { Hosts } from './hosts.ts';
 
 export interface Claim {

@@ -1,5 +1,6 @@
 // Sends a message to the host that owns an actor, over the bus even when that host is this one, so that nothing works
 // only locally. It retries for as long as the sender may wait. Writes are numbered, so that a retry is recognised.
+
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import { answerOf, decode, encode, HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
@@ -10,8 +11,9 @@ import type { Subjects } from '../../../messaging/subjects.ts';
 import { userHeader } from '../../../messaging/user-header.ts';
 import { asksDryRun } from '../../../messaging/verb-options.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
+import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, type Status, TroupeError } from '../../../schemas/errors.ts';
-import { backOff, type KernelLimits } from '../limits.ts';
+import type { KernelLimits } from '../limits.ts';
 
 export interface RouterOptions {
   readonly bus: Bus;

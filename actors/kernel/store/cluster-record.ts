@@ -3,9 +3,9 @@
 
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
+import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 import { timestamp } from '../../../schemas/time.ts';
-import { backOff } from '../limits.ts';
 import { decodeRecord, encodeRecord } from './record.ts';
 import { DEFAULT_RETENTION } from './retention.ts';
 

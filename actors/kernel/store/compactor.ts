@@ -1,7 +1,8 @@
 // Runs compaction on the host that holds the shard of the cluster record, and stores a policy given at start.
+
 import { keyOf } from '../../../messaging/identity.ts';
+import { backOff } from '../../../schemas/back-off.ts';
 import type { Host } from '../host.ts';
-import { backOff } from '../limits.ts';
 import { Compaction } from './compaction.ts';
 import { clusterId, type Retention, retentionIn, saveRetention } from './retention.ts';
 

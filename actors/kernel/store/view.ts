@@ -4,8 +4,9 @@
 
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Entry, Trace, WatchOptions } from '../../../messaging/ports.ts';
+import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
-import { backOff, KERNEL_LIMITS } from '../limits.ts';
+import { KERNEL_LIMITS } from '../limits.ts';
 import { Backlog, type PastChange } from './backlog.ts';
 import { type ChangeListener, ChangeListeners } from './change-listeners.ts';
 import type { LogEvent } from './compacted-log.ts';

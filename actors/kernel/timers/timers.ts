@@ -2,9 +2,10 @@
 // is an index in memory, and may be late or wrong without harm: a fired deadline is looked up again in the record, and
 // removed by the commit it causes, so it fires once whatever crashes in between. One that was set by a clock that was
 // ahead of the one here fires at once, so that its actor puts it right.
+
 import { Heap } from '../../../messaging/heap.ts';
 import type { Clock, Timer } from '../../../messaging/ports.ts';
-import { backOff } from '../limits.ts';
+import { backOff } from '../../../schemas/back-off.ts';
 import { isAhead } from './set-clocks.ts';
 
 interface Due {

@@ -1,10 +1,11 @@
 // The machine side of a node: adopts what runs, registers the node, takes orders for pods, says that it lives. It is
 // autonomous: with NATS or the runtime away its pods go on, and it comes back by itself. It places nothing and stores
 // nothing in the cluster; what it must not forget is in its own private files.
+
 import { sharedEnding } from '../../../messaging/ending.ts';
 import type { Subscription } from '../../../messaging/ports.ts';
+import { backOff } from '../../../schemas/back-off.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
-import { backOff } from '../../kernel/limits.ts';
 import { MemoryCgroups } from '../drivers/runtime/memory-cgroups.ts';
 import type { Agent } from './agent-handle.ts';
 import { type AgentOptions, type AgentPod, REQUIRED_OPTIONS } from './agent-options.ts';

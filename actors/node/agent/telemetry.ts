@@ -1,5 +1,6 @@
 // An agent's metrics and spans. An order with a traceparent puts its pod into that trace: the pod's CRI calls become
 // spans, and its reports carry the trace back to the Pod actor.
+
 import { decode, HEADER } from '../../../messaging/envelope.ts';
 import type { Message, World } from '../../../messaging/ports.ts';
 import {
@@ -10,6 +11,7 @@ import {
   Tally,
 } from '../../../messaging/telemetry/metrics.ts';
 import { endWith, isTraceparent, type SpanAttributes } from '../../../messaging/telemetry/tracer.ts';
+import { isConditionTrue } from '../../../schemas/conditions.ts';
 import type { PodStatus } from '../../../schemas/pod/pod-status.ts';
 import type { Runtime } from '../ports/runtime.ts';
 import type { NodeReported } from '../protocol.ts';
@@ -75,7 +77,7 @@ export class AgentTelemetry {
       this.starts.observe(Math.max(0, this.world.clock.now() - worker.kept.startedAt) / 1_000);
     }
     const traceparent = this.traceparentOf(worker);
-    const isReady = () => status.conditions?.some((one) => one.type === 'Ready' && one.status === 'True');
+    const isReady = () => isConditionTrue(status.conditions, 'Ready');
     // A Job's pod stays in the trace until it finishes.
     if (traceparent && !ending && worker.pod.spec?.restartPolicy === 'Always' && isReady())
       this.traces.delete(worker);

@@ -1,6 +1,8 @@
 // Counts the pods that a PodDisruptionBudget selects, for its machine.
+
 import type { AnyEventObject } from 'xstate';
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
+import { isConditionTrue } from '../../../schemas/conditions.ts';
 import { findKind } from '../../../schemas/kinds.ts';
 import type { KubeObject, OwnerReference } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
@@ -90,7 +92,7 @@ function scaleOf(
 
 export function isPodReady({ status }: Pick<KubeObject, 'status'>): boolean {
   const { conditions = [] } = (status ?? {}) as { conditions?: { type: string; status: string }[] };
-  return conditions.some((condition) => condition.type === 'Ready' && condition.status === 'True');
+  return isConditionTrue(conditions, 'Ready');
 }
 
 function podOf(pod: KubeObject): KnownPod {

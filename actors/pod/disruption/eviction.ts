@@ -6,6 +6,7 @@ import { wasApplied } from '../../../messaging/outcome.ts';
 import { checkedOptions, deleteOptionsOf, type Options } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import { matches } from '../../../schemas/selector.ts';
 import { settleRefusal } from '../../kernel/api/refusals.ts';
 import { notFound } from '../../kernel/api/verbs.ts';
@@ -106,11 +107,7 @@ function checkPreconditions(
 /** One that waits, has ended or is leaving is missed by nobody. */
 function isBudgeted({ metadata, status }: KubeObject): boolean {
   const { phase = 'Pending' } = (status ?? {}) as { phase?: string };
-  return (
-    metadata.deletionTimestamp === undefined &&
-    phase !== 'Pending' &&
-    !['Succeeded', 'Failed'].includes(phase)
-  );
+  return metadata.deletionTimestamp === undefined && phase !== 'Pending' && !isTerminalPhase(phase);
 }
 
 async function claim(id: ActorId, pod: KubeObject, host: VerbHost, isDryRun: boolean): Promise<void> {

@@ -1,5 +1,6 @@
 // Taints and tolerations: what keeps a pod away from a node, and what of a node's conditions counts as a
 // taint. Pure.
+import { findCondition } from '../../../schemas/conditions.ts';
 import type { NodeCondition } from '../../../schemas/node.ts';
 import type { Filter, Score } from './plugin.ts';
 import { wontTake } from './refusals.ts';
@@ -32,7 +33,7 @@ export function effectiveTaints(
   taints: readonly Taint[],
   conditions: readonly Pick<NodeCondition, 'type' | 'status'>[],
 ): readonly Taint[] {
-  const ready = conditions.find(({ type }) => type === 'Ready')?.status;
+  const ready = findCondition(conditions, 'Ready')?.status;
   const meant: string[] = [];
   if (ready !== 'True') meant.push(`node.kubernetes.io/${ready === 'Unknown' ? 'unreachable' : 'not-ready'}`);
   for (const { type, status } of conditions) {

@@ -1,5 +1,6 @@
 // Which nodes can announce the address of a load balancer.
 
+import { isConditionTrue } from '../../../schemas/conditions.ts';
 import { NO_BALANCING, type NodeStatus } from '../../../schemas/node.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import { isPodReady } from '../../pod/disruption/budgets.ts';
@@ -11,6 +12,6 @@ const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';
 export const mayAnnounce = summarize(({ record: { object: node } }): boolean => {
   const { labels, deletionTimestamp } = node.metadata;
   const { conditions = [] } = (node.status ?? {}) as NodeStatus;
-  const isUnable = conditions.some(({ type, status }) => type === NO_BALANCING && status === 'True');
+  const isUnable = isConditionTrue(conditions, NO_BALANCING);
   return deletionTimestamp === undefined && labels?.[EXCLUDED] === undefined && !isUnable && isPodReady(node);
 });

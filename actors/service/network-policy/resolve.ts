@@ -1,9 +1,11 @@
 // Resolves NetworkPolicies into the addresses and port numbers that the pods of one node may use.
+
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { NetworkPolicy, PolicyPeer, PolicyPort } from '../../../schemas/network-policy.ts';
 import type { Node } from '../../../schemas/node.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import type { LabelSelector } from '../../../schemas/references.ts';
 import { matches, selectorOf } from '../../../schemas/selector.ts';
 import { entriesIn, sortedEntriesIn } from '../../admission/namespaced.ts';
@@ -20,7 +22,7 @@ export const POLICIES = 'networkpolicies';
 export const endpointOf = summarize(({ record }) => {
   const { metadata, spec, status } = record.object as Pod;
   if (!spec?.nodeName || spec.hostNetwork) return undefined;
-  const hasEnded = status?.phase === 'Succeeded' || status?.phase === 'Failed';
+  const hasEnded = isTerminalPhase(status?.phase);
   const containers = [...spec.containers, ...(spec.initContainers ?? []).filter(isSidecar)];
   return {
     uid: metadata.uid!,

@@ -3,6 +3,7 @@
 // touches the world.
 
 import { assign, setup } from 'xstate';
+import { backOff } from '../../../schemas/back-off.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
@@ -43,8 +44,6 @@ export interface ClaimContext {
   /** The Node that was making its volume has been missing since then, each time until this repetition. */
   readonly missing?: { readonly since: number; readonly repeats: number };
 }
-
-const grown = (count: number, mostMs: number) => Math.min(1_000 * 2 ** Math.min(count, 20), mostMs);
 
 const says = (
   type: Occurrence['type'],
@@ -180,8 +179,8 @@ export const claimMachine = setup({
     isTooSmall: ({ context }) => isLarger(context.object.spec as ClaimSpec, context.has?.capacity),
   },
   delays: {
-    again: ({ context }) => grown(context.repeats, 60_000),
-    later: ({ context }) => grown(context.attempts, 300_000),
+    again: ({ context }) => backOff(context.repeats, 1_000, 60_000),
+    later: ({ context }) => backOff(context.attempts, 1_000, 300_000),
   },
 }).createMachine({
   id: 'persistentvolumeclaim',

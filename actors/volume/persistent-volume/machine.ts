@@ -2,6 +2,7 @@
 // when its claim is gone keeps its data or has it removed. It never touches the world.
 
 import { assign, enqueueActions, setup } from 'xstate';
+import { backOff } from '../../../schemas/back-off.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
@@ -164,7 +165,7 @@ export const volumeMachine = setup({
     isForced: ({ context }) => isEnding(context.object) && !isProtectedBy(VOLUME_PROTECTION, context.object),
     isNewTrouble: ({ context, event }) => eventOf(event, 'volume.stuck').message !== context.trouble,
   },
-  delays: { again: ({ context }) => Math.min(1_000 * 2 ** Math.min(context.attempts, 20), 300_000) },
+  delays: { again: ({ context }) => backOff(context.attempts, 1_000, 300_000) },
 }).createMachine({
   id: 'persistentvolume',
   context: { object: { metadata: {} } as KubeObject, attachments: {}, attempts: 0 },

@@ -2,6 +2,7 @@
 // it, and has it removed when no VolumeSnapshot has it any more, unless it is to be kept. It never touches the world.
 
 import { assign, setup } from 'xstate';
+import { backOff } from '../../../schemas/back-off.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
@@ -41,8 +42,6 @@ export function refusalFor(content: KubeObject, { snapshot }: Event<'content.cla
   }
   return isEnding(content) ? `VolumeSnapshotContent [${name}] is being deleted` : undefined;
 }
-
-const grown = (count: number, mostMs: number) => Math.min(1_000 * 2 ** Math.min(count, 20), mostMs);
 
 const says = (reason: string, what: string) =>
   ({
@@ -101,8 +100,8 @@ export const contentMachine = setup({
       eventOf(event, 'content.refused', 'content.stuck').message !== context.error?.message,
   },
   delays: {
-    again: ({ context }) => grown(context.repeats, 60_000),
-    later: ({ context }) => grown(context.attempts, 300_000),
+    again: ({ context }) => backOff(context.repeats, 1_000, 60_000),
+    later: ({ context }) => backOff(context.attempts, 1_000, 300_000),
   },
 }).createMachine({
   id: 'volumesnapshotcontent',

@@ -3,6 +3,7 @@
 // world.
 
 import { assign, setup } from 'xstate';
+import { backOff } from '../../../schemas/back-off.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
@@ -81,7 +82,7 @@ export const snapshotMachine = setup({
     isForced: ({ context }) =>
       isEnding(context.object) && !isProtectedBy(SNAPSHOT_PROTECTION, context.object),
   },
-  delays: { again: ({ context }) => Math.min(1_000 * 2 ** Math.min(context.repeats, 20), 60_000) },
+  delays: { again: ({ context }) => backOff(context.repeats, 1_000, 60_000) },
 }).createMachine({
   id: 'volumesnapshot',
   context: { object: { metadata: {} } as KubeObject, repeats: 0 },

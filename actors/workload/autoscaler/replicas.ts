@@ -1,5 +1,7 @@
 // Computes the replicas that one metric needs, by the algorithm of the Kubernetes autoscaler.
+
 import type { AutoscalerSpec, MetricTarget, MetricValue } from '../../../schemas/autoscaler/spec.ts';
+import { findCondition } from '../../../schemas/conditions.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { addQuantities, nanosOf } from '../../../schemas/quantity.ts';
 import type { NodeUse } from '../../../schemas/usage.ts';
@@ -138,7 +140,7 @@ function requestOf({ metadata, spec }: Pod, { name, container }: ResourceMetric)
 }
 
 function isWarmingUp({ status }: Pod, { since }: Sample): boolean {
-  const ready = status?.conditions?.find(({ type }) => type === 'Ready');
+  const ready = findCondition(status?.conditions, 'Ready');
   if (!ready?.lastTransitionTime || !status?.startTime) return true;
   const [startedAt, changedAt] = [Date.parse(status.startTime), Date.parse(ready.lastTransitionTime)];
   if (since - startedAt < CPU_STARTUP_MS) return ready.status === 'False' || since < changedAt;

@@ -1,5 +1,6 @@
 // What a Deployment says of itself in conditions, with Kubernetes' reasons: whether enough of its pods are available,
 // and whether its newest template makes progress. Pure.
+import { findCondition } from '../../../schemas/conditions.ts';
 import type { DeploymentSpec } from '../../../schemas/workload/deployment.ts';
 import { boundsOf } from './sizes.ts';
 
@@ -68,7 +69,7 @@ export function conditionsAfter(before: readonly Condition[], course: Course): C
 
 /** When it is to be said that there was no progress for too long; undefined: it is done, paused, or has been said. */
 export function overdueAt(conditions: readonly Condition[], spec: DeploymentSpec): number | undefined {
-  const condition = conditions.find(({ type }) => type === 'Progressing');
+  const condition = findCondition(conditions, 'Progressing');
   if (!condition || spec.paused || [AVAILABLE, OVERDUE, PAUSED, CREATE_ERROR].includes(condition.reason))
     return undefined;
   return condition.updatedAt + (spec.progressDeadlineSeconds ?? 600) * 1_000;

@@ -1,6 +1,8 @@
 // The decisions of a Deployment: it creates the ReplicaSet of the newest template, scales each ReplicaSet, and deletes
 // those beyond the revision history limit.
+
 import { assign, enqueueActions, setup } from 'xstate';
+import { findCondition } from '../../../schemas/conditions.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import {
   effect,
@@ -47,7 +49,7 @@ export const deploymentMachine = setup({
       if (dueAt !== undefined) enqueue.raise({ type, at }, { id: type, delay: Math.max(0, dueAt - at) });
     }),
     checkProgress: assign(({ context: { object, conditions, sums, newest, refusal }, event }) => {
-      const failure = conditions.find(({ type }) => type === 'ReplicaFailure')?.message;
+      const failure = findCondition(conditions, 'ReplicaFailure')?.message;
       const course = {
         set: newest,
         isMade: false,

@@ -1,4 +1,5 @@
 // Summarises the pods of a Job for its machine.
+import { isConditionTrue } from '../../../schemas/conditions.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { JOB_TRACKING } from '../../../schemas/workload/notes.ts';
@@ -46,7 +47,7 @@ function knownPod({ record }: ViewEntry): KnownPod {
     uid,
     state,
     leaving: deletionTimestamp !== undefined,
-    ready: conditions.some(({ type, status }) => type === 'Ready' && status === 'True'),
+    ready: isConditionTrue(conditions, 'Ready'),
     held: finalizers.includes(JOB_TRACKING),
     restarts: restarts.reduce((sum, count) => sum + count, 0),
     ...(state === 'failed' && { failure: failureOf(pod) }),

@@ -10,10 +10,11 @@
 // A name that the view does not show is asked for again. The pod's own actor knows what has become of it: it is made
 // once, and one that is gone is not made anew.
 
+import { backOff } from '../../../schemas/back-off.ts';
+import { isConditionTrue } from '../../../schemas/conditions.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
-import { backOff } from '../../kernel/limits.ts';
 import { AT_ONCE, creatable } from '../back-off.ts';
 import { type Condition, conditionsAfter, type Target, targetOf } from './conditions.ts';
 import { type Counts, countsAfter, type Drawn } from './count.ts';
@@ -101,7 +102,7 @@ export function planOf(before: JobContext, seen: JobSeen, at: number): JobContex
 }
 
 function isSuspended(conditions: readonly Condition[]): boolean {
-  return conditions.some(({ type, status }) => type === 'Suspended' && status === 'True');
+  return isConditionTrue(conditions, 'Suspended');
 }
 
 /** A pod that fails holds up the next ones, and one that succeeds lets them go on. */

@@ -1,7 +1,9 @@
 // Counts the pods of a ReplicaSet for its machine.
 
+import { findCondition } from '../../../schemas/conditions.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
 import { type Pod, podKind } from '../../../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { controlledEntries } from '../../kernel/dispatch/relations.ts';
@@ -82,8 +84,8 @@ function knownPod({ record }: ViewEntry): KnownPod {
   const { metadata, spec, status } = record.object as Pod;
   const { name, uid = '', labels = {}, annotations = {}, creationTimestamp = '' } = metadata;
   const { phase = 'Pending', conditions = [], containerStatuses = [] } = status ?? {};
-  const ready = conditions.find((condition) => condition.type === 'Ready' && condition.status === 'True');
-  const isEnded = phase === 'Succeeded' || phase === 'Failed';
+  const ready = findCondition(conditions, 'Ready', 'True');
+  const isEnded = isTerminalPhase(phase);
   const isEnding = metadata.deletionTimestamp !== undefined;
   return {
     name,

@@ -1,5 +1,8 @@
 // Summarises the pods of a DaemonSet or StatefulSet for its machine.
+
+import { findCondition } from '../../../schemas/conditions.ts';
 import { type Pod, podKind } from '../../../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import { controllerRevisionKind } from '../../../schemas/workload/controller-revision.ts';
 import { REVISION_LABEL } from '../../../schemas/workload/notes.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
@@ -42,7 +45,7 @@ function knownPod({ record }: ViewEntry): KnownPod {
   const { metadata, spec, status } = record.object as Pod;
   const { name, uid = '', labels = {}, creationTimestamp = '', deletionTimestamp } = metadata;
   const { phase = 'Pending', conditions = [] } = status ?? {};
-  const ready = conditions.find((condition) => condition.type === 'Ready' && condition.status === 'True');
+  const ready = findCondition(conditions, 'Ready', 'True');
   const leaving = deletionTimestamp !== undefined;
   const seen: PodSeen = {
     name,
@@ -54,7 +57,7 @@ function knownPod({ record }: ViewEntry): KnownPod {
     createdAt: Date.parse(creationTimestamp) || 0,
     readySince: ready ? Date.parse(ready.lastTransitionTime ?? '') || 1 : 0,
   };
-  return { labels, isLeaving: leaving || phase === 'Succeeded' || phase === 'Failed', seen };
+  return { labels, isLeaving: leaving || isTerminalPhase(phase), seen };
 }
 
 /** The one node that the pod of a DaemonSet asks for. */

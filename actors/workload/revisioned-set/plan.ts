@@ -4,9 +4,10 @@
 // shows what has become of it; and one that was told to end counts as lost from then on. A plan also says when another
 // would follow from the same pods, since some were ready or have waited for long enough by then.
 
+import { backOff } from '../../../schemas/back-off.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { backOff } from '../../kernel/limits.ts';
 import { creatable, type Refusal, retryAt } from '../back-off.ts';
 import type { RolloutContext } from '../rollout.ts';
 import type { PodSeen, PodsSeen } from './events.ts';
@@ -78,7 +79,7 @@ export class Look<Asked> {
 
   /** It runs, or will, and nobody has told it to end. */
   stays({ name, phase, leaving }: PodSeen): boolean {
-    return !leaving && !hasEnded(phase) && !Object.hasOwn(this.ending, name);
+    return !leaving && !isTerminalPhase(phase) && !Object.hasOwn(this.ending, name);
   }
 
   /** It stays, and has been ready for long enough. */
@@ -94,7 +95,7 @@ export class Look<Asked> {
   /** Has those that ended by themselves make way: the next in the same place ever later. */
   endFailed(placeOf: (pod: PodSeen) => string): void {
     for (const pod of this.seen.pods) {
-      if (pod.leaving || !hasEnded(pod.phase) || Object.hasOwn(this.ending, pod.name)) continue;
+      if (pod.leaving || !isTerminalPhase(pod.phase) || Object.hasOwn(this.ending, pod.name)) continue;
       const { times, at } = this.failures[placeOf(pod)] ?? { times: 0, at: 0 };
       if (!this.isPast(times && at + backOff(times - 1, FIRST_DELAY_MS, MOST_DELAY_MS))) continue;
       this.failures[placeOf(pod)] = { times: times + 1, at: this.at };
@@ -137,10 +138,6 @@ export class Look<Asked> {
     if (time > this.at) this.waits.push(time);
     return time <= this.at;
   }
-}
-
-function hasEnded(phase: string): boolean {
-  return phase === 'Succeeded' || phase === 'Failed';
 }
 
 function kept<T>(

@@ -1,7 +1,8 @@
 // Tells somebody the newest state of something until it is acknowledged: at most one message under way, the newest
 // content wins, repeated with growing delay. Bounded by nature: there is one of these per thing told about.
+
 import type { Clock, Timer } from '../../../../messaging/ports.ts';
-import { backOff } from '../../../kernel/limits.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
 import type { AgentLimits } from '../limits.ts';
 
 export interface DeliveryOptions {

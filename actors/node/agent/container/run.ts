@@ -1,6 +1,6 @@
 // What a container's machine knows of its runs, and the pure rules about them: when one is started anew, and how long
 // that has to wait. Times come in with events, so that back-off is exact.
-import { backOff } from '../../../kernel/limits.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
 import type { ProbeName } from '../probes/machine.ts';
 import { leftOf } from '../time-left.ts';
 

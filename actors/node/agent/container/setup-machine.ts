@@ -1,7 +1,8 @@
 // What a container's machine can do: its actions, guards and delays. Effects are named here with empty bodies and
 // performed elsewhere; what is computed here is pure, and times come in events, so that back-off and grace are exact.
+
 import { assign, enqueueActions, setup } from 'xstate';
-import { backOff } from '../../../kernel/limits.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
 import { containerGuards } from './guards.ts';
 import {
   CONFIG_RETRY_MS,

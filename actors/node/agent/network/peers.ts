@@ -2,11 +2,13 @@
 // since facts may be lost, all nodes are every half minute or so and after each reconnection. While the
 // cluster is away the routes stay as they are. It decides nothing about routes and reads no object but
 // nodes. The node itself is among them, which is how it knows its zone.
+
 import type { Bus, Clock, Random, Subscription, Timer, Trace } from '../../../../messaging/ports.ts';
 import { parseFact } from '../../../../messaging/subjects.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
+import { findCondition } from '../../../../schemas/conditions.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Node } from '../../../../schemas/node.ts';
-import { backOff } from '../../../kernel/limits.ts';
 import { doubles, type PodRoutes, routesWanted } from '../../drivers/network/routes.ts';
 import type { Wire } from '../api/wire.ts';
 import type { AgentLimits } from '../limits.ts';
@@ -194,7 +196,7 @@ export class Peers {
 
 /** That it is lost is told by a fact; what else its agent says of itself may have changed since. */
 function isLost({ status }: Node): boolean {
-  return status?.conditions?.some(({ type, status: is }) => type === 'Ready' && is === 'Unknown') ?? false;
+  return findCondition(status?.conditions, 'Ready', 'Unknown') !== undefined;
 }
 
 interface NodeList {

@@ -1,5 +1,6 @@
 // A pod's conditions as its node sees them, by kubelet's rules and in its words. Whether a readiness gate is met the
 // node does not know: the Pod actor adds it. Pure: times come from the status before and from the one given in.
+import { findCondition } from '../../../../schemas/conditions.ts';
 import type { ContainerStatus, PodCondition, PodStatus } from '../../../../schemas/pod/pod-status.ts';
 import { timestamp } from '../../../../schemas/time.ts';
 
@@ -33,7 +34,7 @@ export function conditionsOf(
   hasSandbox: boolean,
 ): PodCondition[] {
   const condition = (type: string, verdict: Verdict): PodCondition => {
-    const known = before?.conditions?.find((one) => one.type === type);
+    const known = findCondition(before?.conditions, type);
     const since = known?.status === verdict.status ? known.lastTransitionTime : undefined;
     return { type, ...verdict, lastTransitionTime: since ?? timestamp(now) };
   };
@@ -74,7 +75,7 @@ export function disruption(
   message: string,
 ): PodCondition {
   const type = 'DisruptionTarget';
-  const since = before?.conditions?.find((one) => one.type === type)?.lastTransitionTime;
+  const since = findCondition(before?.conditions, type)?.lastTransitionTime;
   const lastTransitionTime = since ?? timestamp(now);
   return { type, status: 'True', reason: 'TerminationByKubelet', message, lastTransitionTime };
 }

@@ -1,10 +1,11 @@
 // Performs what a pod's machine asks for: sandboxes in the runtime, its files, its containers' cells. Decides
 // nothing; each is safe to repeat.
+
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../../messaging/envelope.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Effect } from '../../../kernel/activation/step.ts';
-import { backOff } from '../../../kernel/limits.ts';
 import { runtimeErrorKind, type SandboxConfig } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
 import { leftOf } from '../time-left.ts';

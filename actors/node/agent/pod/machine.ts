@@ -2,8 +2,9 @@
 // in turns: sidecars are the last to go, in reverse order. What each container does is its own machine's business: this
 // one hears only that it has started, and that it ended for good. Never touches the world. A pod found in the runtime
 // after a crash walks the same way: "starting" a container that runs adopts it.
+
 import { assign, setup } from 'xstate';
-import { backOff } from '../../../kernel/limits.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
 import type { PodContext, PodEvent, PodSettings, SandboxFound } from './events.ts';
 import { turnBy, turnOf, waitingOf } from './turns.ts';
 

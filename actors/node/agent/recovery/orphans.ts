@@ -3,9 +3,11 @@
 // does, and whose file was lost, is taken over from what the API holds of it. A pod that belongs here and of which
 // nothing is left, since the disk was lost or another machine has the node's name now, is told to its actor as gone:
 // it orders the pod anew.
+
 import type { ActorId } from '../../../../messaging/identity.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import { backOff } from '../../../kernel/limits.ts';
+import { isTerminalPhase } from '../../../../schemas/pod/phase.ts';
 import type { ReportAnswer } from '../../protocol.ts';
 import type { Wire } from '../api/wire.ts';
 import { isUid } from '../pod/kept.ts';
@@ -77,7 +79,7 @@ export class Orphans {
   private async miss(mine: Iterable<Pod>): Promise<void> {
     for (const pod of mine) {
       const { uid = '', name, namespace = 'default' } = pod.metadata;
-      const hasEnded = pod.status?.phase === 'Succeeded' || pod.status?.phase === 'Failed';
+      const hasEnded = isTerminalPhase(pod.status?.phase);
       if (hasEnded || this.roster.worker(uid)) continue;
       this.node.trace.log('info', 'a pod bound to this node is missing', { uid });
       await this.tellGone({ plural: 'pods', namespace, name }, uid);

@@ -1,12 +1,13 @@
 // What an agent must know of its cluster before it starts: asked of any host, until one answers.
+
 import { CLIENT_LIMITS } from '../../../../messaging/client/limits.ts';
 import { question } from '../../../../messaging/client/question.ts';
 import { answerOf } from '../../../../messaging/envelope.ts';
 import type { World } from '../../../../messaging/ports.ts';
 import { subjectsOf } from '../../../../messaging/subjects.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { ClusterShape } from '../../../kernel/api/node-desk.ts';
-import { backOff } from '../../../kernel/limits.ts';
 
 const FIRST_WAIT_MS = 50;
 const MOST_WAIT_MS = 1_000;

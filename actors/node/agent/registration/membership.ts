@@ -3,10 +3,11 @@
 // may have the name by then: this one ends its pods, says nothing more, and goes on asking. The Node object may have
 // been deleted: this one waits until the cluster has removed its pods, and comes back as a new node. It never listens
 // to the bus itself, and never runs a pod.
+
 import type { Random } from '../../../../messaging/ports.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Node } from '../../../../schemas/node.ts';
-import { backOff } from '../../../kernel/limits.ts';
 import type { NodeClaimAnswer } from '../../events.ts';
 import type { Wire } from '../api/wire.ts';
 import type { Roster } from '../pod/roster.ts';

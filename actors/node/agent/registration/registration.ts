@@ -3,11 +3,12 @@
 
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { Clock, Trace } from '../../../../messaging/ports.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
+import { findCondition } from '../../../../schemas/conditions.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import { NO_BALANCING, type Node, type NodeCondition, type NodeStatus } from '../../../../schemas/node.ts';
 import { formatBytes } from '../../../../schemas/quantity.ts';
 import { timestamp } from '../../../../schemas/time.ts';
-import { backOff } from '../../../kernel/limits.ts';
 import { volumeLimitKey } from '../../../volume/protocol.ts';
 import type { Storage } from '../../ports/storage.ts';
 import { Delivery } from '../api/delivery.ts';
@@ -230,7 +231,7 @@ export class Registration {
       ready,
     ];
     return all.map((condition) => {
-      const before = this.conditions.find(({ type }) => type === condition.type);
+      const before = findCondition(this.conditions, condition.type);
       const since = before?.status === condition.status ? before.lastTransitionTime : now;
       return { ...condition, lastHeartbeatTime: now, lastTransitionTime: since };
     });

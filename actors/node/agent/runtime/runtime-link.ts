@@ -1,9 +1,10 @@
 // Holds calls to the container runtime while it is away. A runtime that does not answer is no failure of the pod that
 // asked: the call waits, one probe for all of them asks again with a growing delay, and the node says it is not ready.
+
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import { backOff } from '../../../kernel/limits.ts';
 import { type Runtime, runtimeErrorKind } from '../../ports/runtime.ts';
 import type { AgentLimits } from '../limits.ts';
 

@@ -2,8 +2,8 @@
 // PersistentVolume, staged, published; and back: unpublished, unstaged with the last pod, given back. Each step may
 // be taken again, so that whatever dies in between, the next agent begins anew and comes to the same end. One volume
 // takes one step at a time; a step that does not end is said, not waited for.
+import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
-import { backOff } from '../../../kernel/limits.ts';
 import type { AttachAnswer, Expand, ExpandAnswer, MeasureAnswer } from '../../../volume/protocol.ts';
 import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';

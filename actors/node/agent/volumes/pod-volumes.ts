@@ -2,12 +2,12 @@
 // keeps files of ConfigMaps and Secrets as the cluster has them, looks at limits, and removes everything in the end.
 // What it makes outlives the agent; everything may be done again over what is there.
 
+import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
 import { isAutomounted } from '../../../access/service-account/automount.ts';
-import { backOff } from '../../../kernel/limits.ts';
 import type { Mount } from '../../ports/runtime.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import { placeOf } from '../pod/downward.ts';

@@ -1,11 +1,11 @@
 // The ServiceAccount tokens of one pod's volumes: requested from a host, cached in memory, and rotated.
 
 import type { Timer } from '../../../../messaging/ports.ts';
+import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
 import { DEFAULT_ACCOUNT, ROOT_CA, type TokenRequest } from '../../../../schemas/service-account.ts';
 import { accountOf, PROVISIONAL_VOLUME } from '../../../access/service-account/automount.ts';
-import { backOff } from '../../../kernel/limits.ts';
 import type { PayloadView } from './payload.ts';
 import type { PodVolumesOptions } from './pod-volumes.ts';
 

@@ -1,8 +1,9 @@
 // The name server of a node: puts zone, forwarder and sockets together and keeps it listening at the first address of
 // the node's range of pod addresses, which the node and its pods reach and no other machine's pods ask. When it cannot
 // listen it says so and tries again; pods are told its address all the same.
+
 import type { Random } from '../../../../../messaging/ports.ts';
-import { backOff } from '../../../../kernel/limits.ts';
+import { backOff } from '../../../../../schemas/back-off.ts';
 import { DNS_LIMITS, type DnsLimits } from '../../../drivers/dns/limits.ts';
 import type { NameListener, NameSockets } from '../../../ports/dns-sockets.ts';
 import { type NodeScope, nodeReference } from '../../scope.ts';
