@@ -150,8 +150,8 @@ function drawFaults(random: Random): object[] {
 /** Mostly small, since the cost of a seed grows with its requests. */
 function drawCallers(random: Random): object {
   const share = random.next();
-  if (share < 0.02) return { callers: 200, interval: '20s' };
-  return { callers: share < 0.1 ? 20 : 1 + random.below(4), interval: '15s' };
+  if (share < 0.01) return { callers: 200, interval: '20s' };
+  return { callers: share < 0.06 ? 20 : 1 + random.below(4), interval: '15s' };
 }
 
 const OUTCOMES = [
