@@ -46,7 +46,7 @@ async function open(session: Session, flags: DashboardFlags): Promise<Dashboard>
     return openDashboard(await session.client(), { port, namespace });
   }
   const [{ RecordedSource }, { repeatRun }, { moduleLoader }] = await Promise.all([
-    import('../../dashboard/replay/recorded-source.ts'),
+    import('../../lab/dashboard/recorded-source.ts'),
     import('../sim/replay.ts'),
     import('../sim/user-modules.ts'),
   ]);

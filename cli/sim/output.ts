@@ -1,8 +1,8 @@
 // Prints a report, and writes its files.
 import { access, constants, mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { htmlReport } from '../../dashboard/report/html-report.tsx';
 import { timeLabel } from '../../dashboard/timeline/axis.ts';
+import { htmlReport } from '../../lab/reports/html-report.tsx';
 import { junitReport } from '../../lab/reports/junit.ts';
 import {
   exampleTitle,

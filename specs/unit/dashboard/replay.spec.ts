@@ -1,8 +1,8 @@
 // The recording of a simulated run as the dashboard's source.
 import { parseScenario, runSeed } from 'troupe/lab';
 import { linesOf } from '../../../dashboard/model/conversation.ts';
-import { RecordedSource } from '../../../dashboard/replay/recorded-source.ts';
 import { detailsOf } from '../../../dashboard/server/details.ts';
+import { RecordedSource } from '../../../lab/dashboard/recorded-source.ts';
 import { deployment } from '../../support/shop.ts';
 
 const scenario = parseScenario(`

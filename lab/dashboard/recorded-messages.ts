@@ -1,11 +1,12 @@
 // Translates the trace of a simulation, which is between connections, into messages between actors.
-import type { TraceEvent } from '../../lab/engine/result.ts';
+
+import { groupBy } from '../../dashboard/model/map.ts';
+import { storedPlural } from '../../dashboard/model/summary.ts';
 import { keyOf } from '../../messaging/identity.ts';
 import type { ActorMessage } from '../../messaging/inspection.ts';
 import { parseApi, parseFact, parseMail, parseNodeVerb } from '../../messaging/subjects.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
-import { groupBy } from '../model/map.ts';
-import { storedPlural } from '../model/summary.ts';
+import type { TraceEvent } from '../engine/result.ts';
 
 type Sent = Extract<TraceEvent, { type: 'message' }>;
 

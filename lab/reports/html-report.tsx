@@ -1,8 +1,8 @@
 // Renders a lab report as one HTML file, which has no scripts and loads nothing.
 import { render } from 'preact-render-to-string';
-import type { Report } from '../../lab/reports/report.ts';
-import { THEME_CSS } from '../theme.ts';
-import { TIMELINE_CSS } from '../timeline/timeline.tsx';
+import { THEME_CSS } from '../../dashboard/theme.ts';
+import { TIMELINE_CSS } from '../../dashboard/timeline/timeline.tsx';
+import type { Report } from './report.ts';
 import { ReportView } from './report-view.tsx';
 
 export function htmlReport(report: Report): string {

@@ -1,6 +1,7 @@
 // Arranges the result of a run as the lanes of a timeline.
-import type { PodState, RunResult, StepResult } from '../../lab/engine/result.ts';
-import type { Lane, LaneGroup, Tone } from '../model/lanes.ts';
+
+import type { Lane, LaneGroup, Tone } from '../../dashboard/model/lanes.ts';
+import type { PodState, RunResult, StepResult } from '../engine/result.ts';
 
 const POD_STATES: Readonly<Record<PodState, { label: string; tone: Tone }>> = {
   Pending: { label: 'Pending', tone: 'warn' },

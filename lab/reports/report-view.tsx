@@ -1,6 +1,9 @@
 // The components of a lab report: the verdict, each failure with its timeline, and what the faults hit.
 import type { VNode } from 'preact';
-import type { RunResult } from '../../lab/engine/result.ts';
+import { timeLabel } from '../../dashboard/timeline/axis.ts';
+import { Timeline } from '../../dashboard/timeline/timeline.tsx';
+import { lanesOf } from '../dashboard/lanes.ts';
+import type { RunResult } from '../engine/result.ts';
 import {
   exampleTitle,
   type FailureReport,
@@ -9,10 +12,7 @@ import {
   type Report,
   shortList,
   verdictText,
-} from '../../lab/reports/report.ts';
-import { timeLabel } from '../timeline/axis.ts';
-import { lanesOf } from '../timeline/lanes.ts';
-import { Timeline } from '../timeline/timeline.tsx';
+} from './report.ts';
 
 export function ReportView({ report }: { readonly report: Report }): VNode {
   const { scenario, passed, world, elapsedMs, failures, warnings, passingExample } = report;
