@@ -1,7 +1,7 @@
 // The facts that actors and agents publish, for the subject reference.
 import type * as t from 'io-ts';
-import type { MessageRow } from './messages.ts';
-import { Pulling } from './node/protocol.ts';
+import type { MessageRow } from '../schemas/protocols/message-row.ts';
+import { Pulling } from '../schemas/protocols/node.ts';
 import { Balanced } from './service/load-balancer/balanced.ts';
 import { STORAGE_FACTS } from './volume/messages.ts';
 

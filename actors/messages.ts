@@ -1,18 +1,6 @@
 // Every message of Troupe in one table: subject, body, answer, who says it and why. The reference
 // documentation is made from it, and a spec compares the two; nothing at run time depends on it.
-import type * as t from 'io-ts';
-import { NodeUse } from '../schemas/usage.ts';
-import { NamespaceEmpty } from './cluster/namespace.ts';
-import {
-  CidrClaimed,
-  NodeClaim,
-  NodeClaimAnswer,
-  NodeDescribed,
-  NodeEvict,
-  NodeHeard,
-  NodeSilent,
-  NodeSpare,
-} from './node/events.ts';
+import type { MessageRow } from '../schemas/protocols/message-row.ts';
 import {
   Accepted,
   AttachRequest,
@@ -25,7 +13,11 @@ import {
   ReportAnswer,
   Run,
   Stop,
-} from './node/protocol.ts';
+} from '../schemas/protocols/node.ts';
+import { NodeClaim, NodeClaimAnswer } from '../schemas/protocols/node-holder.ts';
+import { NodeUse } from '../schemas/usage.ts';
+import { NamespaceEmpty } from './cluster/namespace.ts';
+import { CidrClaimed, NodeDescribed, NodeEvict, NodeHeard, NodeSilent, NodeSpare } from './node/events.ts';
 import { BudgetClaim, BudgetCounted, ClaimAnswer } from './pod/disruption/events.ts';
 import {
   NodeState,
@@ -42,14 +34,6 @@ import { ServiceBalanced } from './service/events.ts';
 import { POLICY_MAIL_MESSAGES, POLICY_NODE_MESSAGES } from './service/network-policy/messages.ts';
 import { SNAPSHOT_MAIL_MESSAGES, STORAGE_MAIL_MESSAGES, STORAGE_NODE_MESSAGES } from './volume/messages.ts';
 import { WORKLOAD_MAIL_MESSAGES } from './workload/messages.ts';
-
-export interface MessageRow {
-  readonly subject: string;
-  readonly from: string;
-  readonly about: string;
-  readonly body?: t.Any | string;
-  readonly answer?: t.Any | string;
-}
 
 const OBJECT = 'the object';
 

@@ -33,3 +33,6 @@ export function specialAddressErrors(text: string): readonly string[] {
   const isLocalMulticast = text.startsWith('224.0.0.') || /^ff02:/i.test(text);
   return isLocalMulticast ? [LOCAL_MULTICAST] : [];
 }
+
+/** The default pod network. */
+export const POD_NETWORK = '10.244.0.0/16';

@@ -2,13 +2,14 @@
 
 import { keyOf } from '../../messaging/identity.ts';
 import { nodeKind } from '../../schemas/node.ts';
+import type { Held, NodeClaim, NodeClaimAnswer } from '../../schemas/protocols/node-holder.ts';
 import { readModel } from '../kernel/dispatch/read-model.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
 import type { ActorDefinition } from '../kernel/registry/definition.ts';
 import { checkNodeStatus } from './client-status.ts';
 import { nodeEffects } from './effects.ts';
-import { type NodeClaim, type NodeClaimAnswer, NodeEvent } from './events.ts';
-import { type Held, isHolder } from './holder.ts';
+import { NodeEvent } from './events.ts';
+import { isHolder } from './holder.ts';
 import { LIVENESS, Liveness, type LivenessLimits } from './liveness.ts';
 import { nodeMachine } from './machine.ts';
 import { nodeStatus } from './status.ts';

@@ -3,11 +3,11 @@
 // one's turn comes when the view shows the former's taint. So two hosts are no faster than one, and a view that lags
 // makes them slower. Time is measured where news arrives, never by comparing clocks.
 import { findCondition } from '../../schemas/conditions.ts';
+import { readinessIn } from '../../schemas/node-state.ts';
 import type { SourceHost } from '../kernel/dispatch/watch.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
 import type { NodeContext } from './machine.ts';
 import type { Condition } from './status.ts';
-import { readinessIn } from './taints.ts';
 import { type BrakeLimits, type Health, isAllDark, nextOf, paceOf, zoneOf, zonesOf } from './zones.ts';
 
 /** States of a Node actor. */

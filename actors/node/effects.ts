@@ -11,8 +11,7 @@ import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/
 import { type Kept, keptRecord, readKept, writeKept } from '../kernel/store/kept.ts';
 import type { View } from '../kernel/store/view.ts';
 
-/** The default pod network, and the size of a node's share. */
-export const POD_NETWORK = '10.244.0.0/16';
+/** The prefix length of a node's share of the pod network. */
 export const NODE_PREFIX = 24;
 const VIEW_MS = 1_000;
 

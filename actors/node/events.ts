@@ -1,7 +1,8 @@
 // What a Node actor hears, beside the kernel's own events. Wire codec and machine event in one.
 import * as t from 'io-ts';
 import { meta } from '../../schemas/meta.ts';
-import { MachineStatus } from './protocol.ts';
+import { MachineStatus } from '../../schemas/protocols/node.ts';
+import { NodeClaim } from '../../schemas/protocols/node-holder.ts';
 
 /** The agent describes its machine: capacity, addresses, versions, conditions. */
 export const NodeDescribed = t.intersection(
@@ -19,27 +20,6 @@ export const NodeDescribed = t.intersection(
   ],
   'NodeDescribed',
 );
-
-/** A machine asks to be this node. */
-export const NodeClaim = t.intersection(
-  [
-    t.type({
-      type: t.literal('node.claim'),
-      machine: meta(t.string, 'Unique ID of the machine.'),
-      boot: meta(t.string, 'Boot ID; changes at each boot.'),
-    }),
-    t.partial({ address: meta(t.string, 'Human-readable text.') }),
-  ],
-  'NodeClaim',
-);
-export type NodeClaim = t.TypeOf<typeof NodeClaim>;
-
-/** Answer to a claim. All that a granted machine says carries the epoch in the header `Troupe-Epoch`. */
-export const NodeClaimAnswer = t.intersection(
-  [t.type({ granted: t.boolean }), t.partial({ epoch: t.number, holder: meta(t.string, 'Its address.') })],
-  'NodeClaimAnswer',
-);
-export type NodeClaimAnswer = t.TypeOf<typeof NodeClaimAnswer>;
 
 /** Its heartbeat has not been heard for too long, or is heard again. */
 export const NodeSilent = t.type({ type: t.literal('node.silent') }, 'NodeSilent');

@@ -1,23 +1,8 @@
 // Who holds a node's name: one machine at a time, counted by an epoch that only grows. A machine whose epoch is lower
 // than the newest is not listened to, and does not obey orders for a higher one. Another machine gets the name once the
 // former is not heard any more; while it is heard the other is refused. Pure.
+import type { Held, Holder } from '../../schemas/protocols/node-holder.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
-
-/** A machine, and its boot: one that has booted anew runs nothing of what ran before. */
-export interface Holder {
-  readonly machine: string;
-  readonly boot: string;
-  readonly address?: string;
-}
-
-export interface Held {
-  readonly holder?: Holder;
-  readonly epoch?: number;
-  /** Epoch milliseconds of the grant. */
-  readonly heldAt?: number;
-  /** Another machine asks for the name: the silence of its holder is noticed sooner. */
-  readonly contested?: Holder & { readonly at: number };
-}
 
 /** An answer to a claim that was refused is asked for again well within this. */
 export const CONTEST_MS = 60_000;

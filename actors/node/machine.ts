@@ -3,24 +3,17 @@
 
 import { assign, setup } from 'xstate';
 import type { NodeStatus } from '../../schemas/node.ts';
+import { readinessIn } from '../../schemas/node-state.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import type { Held } from '../../schemas/protocols/node-holder.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
 import { effect, eventOf } from '../kernel/registry/machine-types.ts';
 import { clientStatusOf } from './client-status.ts';
 import type { NodeEvent } from './events.ts';
-import {
-  contestedBy,
-  contestedWords,
-  type Held,
-  heldBy,
-  isHolder,
-  isIdle,
-  isNewContest,
-  takenWords,
-} from './holder.ts';
+import { contestedBy, contestedWords, heldBy, isHolder, isIdle, isNewContest, takenWords } from './holder.ts';
 import { withProvisioners } from './provisioners.ts';
 import { conditionsIn } from './status.ts';
-import { readinessIn, withTaints } from './taints.ts';
+import { withTaints } from './taints.ts';
 import { withTopology } from './topology.ts';
 
 export interface NodeContext extends Held {

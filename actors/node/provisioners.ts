@@ -1,7 +1,7 @@
 // Which provisioners of volumes a node serves, and where their volumes can be used, where claims and users read it:
 // annotations of its object. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
-import { PROVISIONERS, TOPOLOGY_KEYS } from '../volume/protocol.ts';
+import { PROVISIONERS, TOPOLOGY_KEYS } from '../../schemas/protocols/volume.ts';
 
 export interface Serving {
   readonly provisioners?: readonly string[];

@@ -1,6 +1,11 @@
 // The taints that Troupe itself puts on a node, worked out from its conditions as Kubernetes' node controllers do it:
 // NoSchedule at once, NoExecute when the brake allows it. Those of users stay as they are. Pure.
-import { findCondition } from '../../schemas/conditions.ts';
+import {
+  type NodeConditionState,
+  type NodeTaintSpec,
+  readinessIn,
+  taintsIn,
+} from '../../schemas/node-state.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Taint } from '../../schemas/pod/affinity.ts';
 import { timestamp } from '../../schemas/time.ts';
@@ -24,34 +29,10 @@ const OWN: ReadonlySet<string> = new Set([
   ...Object.values(PRESSURES),
 ]);
 
-interface Condition {
-  readonly type: string;
-  readonly status: string;
-}
-
-interface Spec {
-  readonly taints?: readonly Taint[];
-  readonly unschedulable?: boolean;
-}
-
-export function taintsIn({ spec }: Pick<KubeObject, 'spec'>): readonly Taint[] {
-  return (spec as Spec | undefined)?.taints ?? [];
-}
-
-/** Those that drive pods away. */
-export function expelling(taints: readonly Taint[]): Taint[] {
-  return taints.filter(({ effect }) => effect === 'NoExecute');
-}
-
-/** `True`, `False`, `Unknown`; a node that says nothing of it is not ready. */
-export function readinessIn(conditions: readonly Condition[]): string {
-  return findCondition(conditions, 'Ready')?.status ?? 'False';
-}
-
 /** The node with the taints its conditions ask for; the same object when it has them already. */
 export function withTaints(
   node: KubeObject,
-  conditions: readonly Condition[],
+  conditions: readonly NodeConditionState[],
   isEvicting: boolean,
   at: number,
 ): KubeObject {
@@ -62,11 +43,15 @@ export function withTaints(
   });
   const taints = [...present.filter(({ key }) => !OWN.has(key)), ...own];
   if (taints.length === present.length && taints.every((taint) => present.includes(taint))) return node;
-  const { taints: _before, ...spec } = (node.spec ?? {}) as Spec;
+  const { taints: _before, ...spec } = (node.spec ?? {}) as NodeTaintSpec;
   return { ...node, spec: taints.length > 0 ? { ...spec, taints } : spec };
 }
 
-function ownTaints(node: KubeObject, conditions: readonly Condition[], isEvicting: boolean): Taint[] {
+function ownTaints(
+  node: KubeObject,
+  conditions: readonly NodeConditionState[],
+  isEvicting: boolean,
+): Taint[] {
   const taints: Taint[] = [];
   const readiness = readinessIn(conditions);
   if (readiness !== 'True') {
@@ -78,7 +63,7 @@ function ownTaints(node: KubeObject, conditions: readonly Condition[], isEvictin
     const key = PRESSURES[type];
     if (key !== undefined && status === 'True') taints.push({ key, effect: 'NoSchedule' });
   }
-  const { unschedulable } = (node.spec ?? {}) as Spec;
+  const { unschedulable } = (node.spec ?? {}) as NodeTaintSpec;
   if (unschedulable) taints.push({ key: UNSCHEDULABLE, effect: 'NoSchedule' });
   return taints;
 }

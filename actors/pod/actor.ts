@@ -2,10 +2,10 @@
 
 import { TroupeError } from '../../schemas/errors.ts';
 import { podKind } from '../../schemas/pod/kind.ts';
+import type { NodeReported, ReportAnswer } from '../../schemas/protocols/node.ts';
 import { admitPriority } from '../admission/priority/admission.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
 import type { ActorRecord } from '../kernel/store/record.ts';
-import type { NodeReported, ReportAnswer } from '../node/protocol.ts';
 import { evictPod } from './disruption/eviction.ts';
 import { podEffects } from './effects.ts';
 import { PodEvent } from './events.ts';

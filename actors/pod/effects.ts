@@ -3,11 +3,11 @@
 
 import { idOfKey } from '../../messaging/identity.ts';
 import { hasCode } from '../../schemas/errors.ts';
+import type { Accepted, OfferAnswer } from '../../schemas/protocols/node.ts';
 import { matches } from '../../schemas/selector.ts';
 import { entriesIn } from '../admission/namespaced.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
 import type { View } from '../kernel/store/view.ts';
-import type { Accepted, OfferAnswer } from '../node/protocol.ts';
 import { type Standing, standingOf } from './bound-first.ts';
 import { PREEMPTED } from './disruption.ts';
 import type { Decision } from './events.ts';

@@ -2,8 +2,8 @@
 
 import * as t from 'io-ts';
 import { meta } from '../../schemas/meta.ts';
+import { NodeReported } from '../../schemas/protocols/node.ts';
 import type { MachineEvent } from '../kernel/registry/machine-types.ts';
-import { NodeReported } from '../node/protocol.ts';
 
 /** What was decided when a node was chosen, in short: kept with the pod, so that it can say why it is there. */
 export const Decision = t.intersection(

@@ -3,6 +3,8 @@
 import type { AnyEventObject } from 'xstate';
 import { keyOf } from '../../messaging/identity.ts';
 import { nodeKind } from '../../schemas/node.ts';
+import type { NodeConditionState } from '../../schemas/node-state.ts';
+import { expelling, readinessIn, taintsIn } from '../../schemas/node-state.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import { claimKind } from '../../schemas/volume/claim.ts';
@@ -14,8 +16,6 @@ import { createObject, outdated, type Write } from '../kernel/dispatch/writes.ts
 import { stateOf } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { ViewEntry } from '../kernel/store/view-entry.ts';
-import type { Condition } from '../node/status.ts';
-import { expelling, readinessIn, taintsIn } from '../node/taints.ts';
 import { claimFor } from '../volume/claim/owned.ts';
 import { claimKey, claimsOf } from '../volume/uses.ts';
 import type { NodeState } from './events.ts';
@@ -31,7 +31,7 @@ const HEALTHY: Health = { exists: true, ready: true, taints: [] };
 const DELETED: Health = { exists: false, ready: false, taints: [] };
 
 const healthOf = summarize(({ record: { object } }): Health => {
-  const { conditions = [] } = (object.status ?? {}) as { conditions?: readonly Condition[] };
+  const { conditions = [] } = (object.status ?? {}) as { conditions?: readonly NodeConditionState[] };
   return { exists: true, ready: readinessIn(conditions) === 'True', taints: expelling(taintsIn(object)) };
 });
 

@@ -1,9 +1,9 @@
 // What a pod asks of a node, in numbers and names: the message of an offer is made of it. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
+import { isSidecar, podRequest } from '../../schemas/pod/amounts.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
-import type { HostPort, PodRequests } from '../node/protocol.ts';
-import { isSidecar, podRequest } from './amounts.ts';
+import type { HostPort, PodRequests } from '../../schemas/protocols/node.ts';
 
 /** Resources that every node has. */
 const COMMON = new Set(['cpu', 'memory', 'ephemeral-storage']);

@@ -2,13 +2,13 @@
 import { Findings } from '../../schemas/findings.ts';
 import { mergePatch } from '../../schemas/patch/merge-patch.ts';
 import type { Container } from '../../schemas/pod/container.ts';
+import { containersOf } from '../../schemas/pod/containers.ts';
 import { type Pod, podKind } from '../../schemas/pod/kind.ts';
+import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { checkPodUpdate } from '../../schemas/pod/update-rules.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import { invalid } from '../../schemas/validate.ts';
 import type { Subresource } from '../kernel/registry/definition.ts';
-import { containersOf } from '../node/agent/pod/containers.ts';
-import { qosClassOf } from '../node/agent/pod/qos.ts';
 
 export const resize: Subresource = {
   update: (pod, patch) => withResources(pod, mergePatch(pod, patch) as Pod),

@@ -3,9 +3,9 @@
 
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
+import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';
-import { qosClassOf } from '../node/agent/pod/qos.ts';
 import { GATED, heldBecause } from './held.ts';
 import type { PodContext } from './machine.ts';
 

@@ -1,11 +1,13 @@
 // The ranges of a cluster's Services and pods: settled by its first host, kept in the cluster record, and the same for
 // every host from then on. A host that is told others is refused, since two that give from different ranges would each
 // refuse what the other gave. Pure.
+
+import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { networkOf, overlaps } from '../../schemas/ipv4-range.ts';
 import type { ClusterNetworks } from '../kernel/api/node-desk.ts';
 import type { Settled } from '../kernel/store/cluster-record.ts';
-import { NODE_PREFIX, POD_NETWORK } from '../node/effects.ts';
+import { NODE_PREFIX } from '../node/effects.ts';
 import { addressPool, portPool } from './ranges.ts';
 
 export interface ServiceRanges {

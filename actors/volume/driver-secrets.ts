@@ -1,31 +1,23 @@
 // Secrets that CSI drivers want with their calls. A class names them in its parameters, where parts of the claim may
 // stand, as Kubernetes' external provisioner has it; volumes of the class refer to them. Objects hold names alone: the
 // values are read for each call, and are in no record, Event, error or line of a trace.
+
 import { bucketsOf } from '../../messaging/subjects.ts';
-import { fromBase64 } from '../../schemas/base64.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import {
+  SECRET_REF_FIELDS,
+  type SecretReference,
+  secretTexts,
+} from '../../schemas/volume/secret-references.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';
 import { readKept } from '../kernel/store/kept.ts';
-
-export interface SecretReference {
-  readonly name?: string;
-  readonly namespace?: string;
-}
 
 type Texts = Readonly<Record<string, string>>;
 
 const PREFIX = 'csi.storage.k8s.io/';
 const DELETION = 'volume.kubernetes.io/provisioner-deletion-secret';
 const SNAPSHOT_DELETION = 'snapshot.storage.kubernetes.io/deletion-secret';
-/** The member of a volume's `csi` for each call that a class names a Secret for. */
-const MEMBERS: Texts = {
-  'controller-publish': 'controllerPublishSecretRef',
-  'node-stage': 'nodeStageSecretRef',
-  'node-publish': 'nodePublishSecretRef',
-  'controller-expand': 'controllerExpandSecretRef',
-  'node-expand': 'nodeExpandSecretRef',
-};
 
 /** The Secret for making and removing volumes. Errors: INVALID. */
 export function provisionerSecret(parameters: Texts, claim: KubeObject): SecretReference | undefined {
@@ -47,17 +39,11 @@ export function snapshotterSecret(
 
 /** What a volume's `csi` says of its Secrets. Errors: INVALID. */
 export function secretMembers(parameters: Texts, claim: KubeObject): Record<string, SecretReference> {
-  const members = Object.entries(MEMBERS).flatMap(([call, member]) => {
+  const members = Object.entries(SECRET_REF_FIELDS).flatMap(([call, member]) => {
     const secret = namedFor(call, parameters, claim);
     return secret ? [[member, secret] as const] : [];
   });
   return Object.fromEntries(members);
-}
-
-/** The Secrets that a volume refers to. */
-export function driverSecrets({ spec }: KubeObject): SecretReference[] {
-  const { csi = {} } = (spec ?? {}) as { csi?: Readonly<Record<string, unknown>> };
-  return Object.values(MEMBERS).flatMap((member) => (csi[member] as SecretReference | undefined) ?? []);
 }
 
 function namedFor(call: string, parameters: Texts, { metadata }: KubeObject): SecretReference | undefined {
@@ -134,10 +120,4 @@ export async function secretsFor(
   const kept = await readKept(bucket, { plural: 'secrets', namespace, name });
   if (kept) return { secrets: secretTexts(kept.record.object) };
   throw new TroupeError('REFUSED', `secret "${namespace}/${name}" not found`);
-}
-
-/** The values of a Secret as drivers get them. */
-export function secretTexts({ data = {} }: KubeObject): Record<string, string> {
-  const decode = (value: string) => new TextDecoder().decode(fromBase64(value));
-  return Object.fromEntries(Object.entries(data as Texts).map(([key, value]) => [key, decode(value)]));
 }

@@ -1,11 +1,11 @@
 // The messages about volumes, for the table of all: subject, body, answer, who says it and why.
 import type * as t from 'io-ts';
-import type { MessageRow } from '../messages.ts';
+import type { MessageRow } from '../../schemas/protocols/message-row.ts';
+import * as snapshots from '../../schemas/protocols/snapshot.ts';
+import * as protocol from '../../schemas/protocols/volume.ts';
 import * as claim from './claim/events.ts';
 import * as volume from './persistent-volume/events.ts';
-import * as protocol from './protocol.ts';
 import * as snapshot from './snapshot/events.ts';
-import * as snapshots from './snapshot/protocol.ts';
 import * as content from './snapshot-content/events.ts';
 
 const toNode = (verb: string) => `troupe.<cluster>.node.<node>.${verb}`;

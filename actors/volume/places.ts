@@ -1,6 +1,6 @@
 // Where the volumes can be used that a node makes: nodes whose labels say the same of it know of each other's. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
-import { TOPOLOGY_KEYS } from './protocol.ts';
+import { TOPOLOGY_KEYS } from '../../schemas/protocols/volume.ts';
 
 /** By provisioner; one that is not here makes volumes for all nodes. */
 export function placesOf({ metadata }: KubeObject): Readonly<Record<string, string>> {

@@ -1,18 +1,19 @@
 // What a host knows of volumes, claims, classes, the pods that use them and the nodes that make them: kept up to date
 // by the view, never listed. It may be a little behind; the volume's own answer corrects it.
 import { hashOf, idOfKey } from '../../messaging/identity.ts';
+import { readinessIn, taintsIn } from '../../schemas/node-state.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { NodeSelector } from '../../schemas/pod/affinity.ts';
+import { isSelectedBy } from '../../schemas/pod/node-selector.ts';
+import { isTerminalPhase } from '../../schemas/pod/phase.ts';
+import type { Held } from '../../schemas/protocols/node-holder.ts';
+import { PROVISIONERS } from '../../schemas/protocols/volume.ts';
 import type { VolumeClaim } from '../../schemas/volume/claim.ts';
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import { defaultOf, type StorageClass } from '../../schemas/volume/storage-class.ts';
 import type { ActorRecord } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
-import type { Held } from '../node/holder.ts';
-import { readinessIn, taintsIn } from '../node/taints.ts';
-import { isSelectedBy } from '../pod/scheduling/node-affinity.ts';
-import { isEnded, type ReportedStatus } from '../pod/status.ts';
 import { sourceKey } from './claim/data-source.ts';
 import type { Waits } from './claim/events.ts';
 import type { ClaimContext } from './claim/machine.ts';
@@ -21,7 +22,6 @@ import { Groups } from './groups.ts';
 import { isService } from './makers.ts';
 import { type Attachments, lostNodes } from './persistent-volume/attachments.ts';
 import { placesOf } from './places.ts';
-import { PROVISIONERS } from './protocol.ts';
 import { SnapshotTable } from './snapshot/table.ts';
 import { claimKey, claimsOf } from './uses.ts';
 
@@ -287,7 +287,8 @@ export class StorageTable {
     const node = (pod.spec as { nodeName?: string }).nodeName || undefined;
     const isSame = before?.uid === uid && before.node === node;
     const boundAt = node === undefined ? Number.POSITIVE_INFINITY : isSame ? before!.boundAt : revision;
-    const user = { key, uid, node, boundAt, isEnded: isEnded((pod.status ?? {}) as ReportedStatus) };
+    const { phase } = (pod.status ?? {}) as { phase?: string };
+    const user = { key, uid, node, boundAt, isEnded: isTerminalPhase(phase) };
     this.uses.set(key, claims);
     for (const claim of claims) this.users.set(claim, (this.users.get(claim) ?? new Map()).set(key, user));
   }

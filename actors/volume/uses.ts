@@ -1,9 +1,10 @@
 // The claims that a pod uses: those it names, and those made for it alone from the templates of its ephemeral volumes.
 // Pure.
+
 import { keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
-import type { Volume } from '../../schemas/pod/volume.ts';
+import { claimNameOf } from '../../schemas/pod/volume-claims.ts';
 import type { ClaimSpec } from '../../schemas/volume/claim-spec.ts';
 
 /** On a claim that waited for its first pod: where that is. */
@@ -28,10 +29,4 @@ export function claimsOf(pod: KubeObject): ClaimUse[] {
 
 export function claimKey(namespace: string | undefined, name: string | undefined): string {
   return keyOf({ plural: 'persistentvolumeclaims', namespace: namespace ?? '', name: name ?? '' });
-}
-
-/** The name of the claim that a pod's volume stands for; undefined for volumes of other kinds. */
-export function claimNameOf({ metadata }: Pick<KubeObject, 'metadata'>, volume: Volume): string | undefined {
-  const { name, persistentVolumeClaim, ephemeral } = volume;
-  return persistentVolumeClaim?.claimName ?? (ephemeral && `${metadata.name}-${name}`);
 }

@@ -1,5 +1,5 @@
 // The messages of workloads and autoscalers, for the generated reference.
-import type { MessageRow } from '../messages.ts';
+import type { MessageRow } from '../../schemas/protocols/message-row.ts';
 import { MetricsRead, TargetFailed, TargetScaled } from './autoscaler/events.ts';
 import { CronRefused, CronSeen, CronUnmade } from './cronjob/events.ts';
 import { DeploymentCollided, DeploymentRefused, DeploymentSeen } from './deployment/events.ts';

@@ -1,6 +1,6 @@
 // Whether the machine's own packet filter drops what comes from pods or goes to them. Docker and ufw have it drop all
 // that no rule accepts. Troupe leaves others' tables alone, so it is said here, with the command that mends it.
-import { POD_NETWORK } from '../../actors/node/effects.ts';
+import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
 import { type Check, ok, type Probe, warning } from './check.ts';
 

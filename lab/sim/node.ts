@@ -11,9 +11,9 @@ import {
 } from '../../actors/node/drivers/simulated/runtime.ts';
 import { simulatedError } from '../../actors/node/drivers/simulated/runtime-errors.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
-import { POD_NETWORK } from '../../actors/node/effects.ts';
 import type { Levels } from '../../actors/node/ports/machine.ts';
 import { simulatedDrivers } from '../../library/simulated-node.ts';
+import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { ProcessClock } from './clock.ts';
 import type { SimCluster } from './cluster.ts';
 import { Member } from './member.ts';

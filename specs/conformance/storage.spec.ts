@@ -12,8 +12,8 @@ import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import { openVolumes, removeVolumes } from '../../actors/node/drivers/volumes/real.ts';
 import { LOCAL_PATH, LOOP, type MachineVolume, type Storage } from '../../actors/node/ports/storage.ts';
 import type { Volumes } from '../../actors/node/ports/volumes.ts';
-import type { VolumeSource } from '../../actors/volume/protocol.ts';
 import { silentTrace, systemClock } from '../../messaging/system/index.ts';
+import type { VolumeSource } from '../../schemas/protocols/volume.ts';
 import { loopsBelow } from '../support/loop-devices.ts';
 import { describeReal, selectSides } from '../support/sides.ts';
 

@@ -10,7 +10,6 @@ import {
 import { MemoryStorage } from '../../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../../actors/node/drivers/volumes/memory.ts';
 import type { Runtime } from '../../actors/node/ports/runtime.ts';
-import type { NodeReported } from '../../actors/node/protocol.ts';
 import { answerOf, decode, encode, respondError } from '../../messaging/envelope.ts';
 import type { MessageFate } from '../../messaging/memory/faults.ts';
 import { ManualClock } from '../../messaging/memory/manual-clock.ts';
@@ -29,6 +28,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { PodStatus } from '../../schemas/pod/pod-status.ts';
+import type { NodeReported } from '../../schemas/protocols/node.ts';
 
 export const CLUSTER = 'dev';
 export const NODE = 'n1';

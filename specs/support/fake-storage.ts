@@ -1,8 +1,9 @@
 // A node's disks reduced to their words: volumes that are made, enlarged and removed as the cluster asks. Shared by nodes
 // or not, as its owner says.
-import type { Expand, Provision, Provisioned, Unprovision } from '../../actors/volume/protocol.ts';
-import type { RemoveSnapshot, TakeSnapshot } from '../../actors/volume/snapshot/protocol.ts';
+
 import { TroupeError } from '../../schemas/errors.ts';
+import type { RemoveSnapshot, TakeSnapshot } from '../../schemas/protocols/snapshot.ts';
+import type { Expand, Provision, Provisioned, Unprovision } from '../../schemas/protocols/volume.ts';
 
 export const PROVISIONER = 'troupe.dev/local-path';
 const VERBS: ReadonlySet<string> = new Set(['provision', 'unprovision', 'expand', 'snapshot', 'unsnapshot']);

@@ -1,12 +1,13 @@
 // Generates the API reference pages from the codecs, message tables and error table.
 import * as t from 'io-ts';
 import { FACT_MESSAGES } from '../../actors/fact-messages.ts';
-import { API_MESSAGES, MAIL_MESSAGES, type MessageRow, NODE_MESSAGES } from '../../actors/messages.ts';
+import { API_MESSAGES, MAIL_MESSAGES, NODE_MESSAGES } from '../../actors/messages.ts';
 import { HEADER } from '../../messaging/envelope.ts';
 import { SUBJECTS } from '../../messaging/subjects.ts';
 import { markdownOf } from '../../schemas/docs.ts';
 import { ERRORS } from '../../schemas/errors.ts';
 import { KINDS } from '../../schemas/kinds.ts';
+import type { MessageRow } from '../../schemas/protocols/message-row.ts';
 
 /** Markdown by path, relative to `docs/reference`. */
 export type Pages = Record<string, string>;

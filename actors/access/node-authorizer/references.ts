@@ -3,7 +3,7 @@
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
-import { claimNameOf } from '../../volume/uses.ts';
+import { claimNameOf } from '../../../schemas/pod/volume-claims.ts';
 
 type Plural = 'configmaps' | 'secrets' | 'persistentvolumeclaims';
 

@@ -7,6 +7,7 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
+import { qosClassOf } from '../../../schemas/pod/qos.ts';
 import {
   COUNTED_RESOURCES,
   type QuotaSpec,
@@ -17,7 +18,6 @@ import type { Service } from '../../../schemas/service/kind.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { View } from '../../kernel/store/view.ts';
-import { qosClassOf } from '../../node/agent/pod/qos.ts';
 import { type Amounts, podTotal, sum } from '../amounts.ts';
 import { entriesIn } from '../namespaced.ts';
 

@@ -3,6 +3,7 @@
 import type { World } from '../../../messaging/ports.ts';
 import type { HeldAddresses } from '../drivers/network/held-addresses.ts';
 import type { PodRoutes } from '../drivers/network/routes.ts';
+import type { Arrivals } from '../ports/arrivals.ts';
 import type { NameSockets } from '../ports/dns-sockets.ts';
 import type { Firewall } from '../ports/firewall.ts';
 import type { HealthDoors } from '../ports/health-check.ts';
@@ -16,7 +17,6 @@ import type { Volumes } from '../ports/volumes.ts';
 import type { Threshold } from './eviction/thresholds.ts';
 import type { ImageThresholds } from './images/thresholds.ts';
 import type { AgentLimits } from './limits.ts';
-import type { Arrivals } from './network/proxy/arrivals.ts';
 import type { Resolver } from './pod/dns.ts';
 import type { MachineIdentity } from './registration/membership.ts';
 import type { NodeAddress, NodeInfo } from './registration/registration.ts';

@@ -13,8 +13,8 @@ import {
 import { endWith, isTraceparent, type SpanAttributes } from '../../../messaging/telemetry/tracer.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';
 import type { PodStatus } from '../../../schemas/pod/pod-status.ts';
+import type { NodeReported } from '../../../schemas/protocols/node.ts';
 import type { Runtime } from '../ports/runtime.ts';
-import type { NodeReported } from '../protocol.ts';
 import type { Roster } from './pod/roster.ts';
 import type { PodWorker } from './pod/worker.ts';
 

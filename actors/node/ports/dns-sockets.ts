@@ -1,6 +1,5 @@
 // The name server's way to the network. Real adapter: real-sockets.ts; twin: memory-sockets.ts; one conformance spec
 // holds for both.
-import type { Way } from '../drivers/dns/message.ts';
 
 /** Where a server listens or is asked. IPv4 or IPv6. */
 export interface Place {
@@ -31,3 +30,5 @@ export interface NameListener {
   readonly place: Place;
   close(): Promise<void>;
 }
+
+export type Way = 'udp' | 'tcp';

@@ -1,5 +1,5 @@
 // The port through which an agent enforces NetworkPolicies. Simulated nodes carry no packets and have no firewall.
-import type { Isolation, Span } from '../../service/network-policy/protocol.ts';
+import type { Isolation, Span } from '../../../schemas/protocols/network-policy.ts';
 
 export interface FirewallRules {
   /** The isolated pods of the node. */

@@ -1,6 +1,6 @@
 // What is asked of a built-in provisioner and cannot be had, in words for users. Pure.
 import { TroupeError } from '../../../schemas/errors.ts';
-import type { Provision } from '../../volume/protocol.ts';
+import type { Provision } from '../../../schemas/protocols/volume.ts';
 import { LOCAL_PATH, LOOP } from './storage.ts';
 import { VolumeProblem } from './volumes.ts';
 

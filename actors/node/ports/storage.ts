@@ -1,6 +1,8 @@
 // The port to a machine's persistent storage: makes volumes, brings them onto the machine and gives them to pods, in
 // the steps that CSI has for it. Real side: `real.ts`; twin: `memory.ts`; one conformance spec holds for both. It
 // knows nothing of objects and pods; who has what, and in which order things happen, is for `attachments.ts` to know.
+
+import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
 import type {
   Expand,
   ExpandAnswer,
@@ -8,8 +10,7 @@ import type {
   ProvisionAnswer,
   Unprovision,
   VolumeSource,
-} from '../../volume/protocol.ts';
-import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../volume/snapshot/protocol.ts';
+} from '../../../schemas/protocols/volume.ts';
 import type { References } from './references.ts';
 
 /** Makes directories of the machine's disk. */

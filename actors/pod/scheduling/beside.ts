@@ -3,8 +3,8 @@
 // other. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
+import type { RepelledPods } from '../../../schemas/protocols/node.ts';
 import { matches, type Requirement } from '../../../schemas/selector.ts';
-import type { RepelledPods } from '../../node/protocol.ts';
 import { type PodRules, rulesOf } from './rules.ts';
 import type { Labels } from './scene.ts';
 

@@ -1,5 +1,5 @@
 // Images already on a node: what need not be pulled, the larger and the more widely spread the better. Pure.
-import { parseImageName } from '../../node/ports/image-name.ts';
+import { parseImageName } from '../../../schemas/pod/image-name.ts';
 import type { Score } from './plugin.ts';
 
 const MEGABYTE = 1_000_000;

@@ -1,9 +1,5 @@
 // Which nodes a pod asks for: by name, by labels, by required and preferred node affinity. Pure.
-import type {
-  NodeSelector,
-  NodeSelectorRequirement,
-  NodeSelectorTerm,
-} from '../../../schemas/pod/affinity.ts';
+import { isSelectedBy, matchesTerm } from '../../../schemas/pod/node-selector.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { Filter, Score } from './plugin.ts';
 import { wontTake } from './refusals.ts';
@@ -35,50 +31,6 @@ export function isAskedFor({ nodeSelector, nodeAffinity: affinity }: Wanted, nod
   for (const key in nodeSelector) if (node.labels[key] !== nodeSelector[key]) return false;
   const required = affinity?.requiredDuringSchedulingIgnoredDuringExecution;
   return !required || isSelectedBy(required, node);
-}
-
-type Located = Pick<Candidate, 'name' | 'labels'>;
-
-/** True when one of the selector's terms holds for the node. */
-export function isSelectedBy({ nodeSelectorTerms }: NodeSelector, node: Located): boolean {
-  return nodeSelectorTerms.some((term) => matchesTerm(term, node));
-}
-
-/** A term that asks for nothing matches no node. */
-function matchesTerm({ matchExpressions = [], matchFields = [] }: NodeSelectorTerm, node: Located): boolean {
-  if (matchExpressions.length + matchFields.length === 0) return false;
-  const fields = { 'metadata.name': node.name };
-  return (
-    matchExpressions.every((requirement) => holds(requirement, node.labels)) &&
-    matchFields.every((requirement) => holds(requirement, fields))
-  );
-}
-
-const INTEGER = /^[+-]?\d{1,19}$/;
-
-function holds(
-  { key, operator, values = [] }: NodeSelectorRequirement,
-  labels: Readonly<Record<string, string>>,
-): boolean {
-  const value = Object.hasOwn(labels, key) ? labels[key] : undefined;
-  switch (operator) {
-    case 'In':
-      return value !== undefined && values.includes(value);
-    case 'NotIn':
-      return value === undefined || !values.includes(value);
-    case 'Exists':
-      return value !== undefined;
-    case 'DoesNotExist':
-      return value === undefined;
-    case 'Gt':
-    case 'Lt': {
-      const [bound = ''] = values;
-      if (value === undefined || !INTEGER.test(value) || !INTEGER.test(bound)) return false;
-      return operator === 'Gt' ? BigInt(value) > BigInt(bound) : BigInt(value) < BigInt(bound);
-    }
-    default:
-      return false;
-  }
 }
 
 export const preferredNodes: Score = ({ nodeAffinity: affinity }, _scene, nodes) => {

@@ -1,6 +1,6 @@
 // Room: what a pod asks for beside what a node has left, how full it would be, and whether its ports of the
 // machine are free. Pure.
-import type { HostPort, PodRequests } from '../../node/protocol.ts';
+import type { HostPort, PodRequests } from '../../../schemas/protocols/node.ts';
 import { takenOn } from './nominated.ts';
 import type { Filter, Score } from './plugin.ts';
 import { wontTake } from './refusals.ts';

@@ -2,7 +2,7 @@
 // read. Part of it can be thought away (`without`), which is how a pod is judged as if it, or its victims,
 // were not there.
 
-import type { HostPort, PodRequests } from '../../node/protocol.ts';
+import type { HostPort, PodRequests } from '../../../schemas/protocols/node.ts';
 import type { StorageTable, User } from '../../volume/table.ts';
 import { type Located, type PodSet, selects } from './pod-set.ts';
 import type { PodRules } from './rules.ts';

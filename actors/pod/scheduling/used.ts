@@ -1,6 +1,6 @@
 // What the pods of a node ask for together: counted up and down as they come and go, or as if some were gone.
 // Pure.
-import type { PodRequests } from '../../node/protocol.ts';
+import type { PodRequests } from '../../../schemas/protocols/node.ts';
 import type { Used } from './scene.ts';
 
 /** What a pod that asks for nothing is counted for when nodes are compared. */

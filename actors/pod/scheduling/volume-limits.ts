@@ -1,5 +1,5 @@
 // Keeps a pod off nodes where its claims would exceed a CSI driver's `max_volumes_per_node`. Pure.
-import { volumeLimitKey } from '../../volume/protocol.ts';
+import { volumeLimitKey } from '../../../schemas/protocols/volume.ts';
 import type { StorageTable } from '../../volume/table.ts';
 import type { Filter } from './plugin.ts';
 import type { Scene } from './scene.ts';

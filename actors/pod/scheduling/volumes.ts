@@ -1,11 +1,12 @@
 // Where a pod's volumes can be had: nodes from which the volume of each claim can be reached, on which one can be found
 // or made, and where its access modes allow one more pod. Kubernetes' words. Pure.
+
+import { isSelectedBy } from '../../../schemas/pod/node-selector.ts';
 import { choiceOn, isLate, lateClaims } from '../../volume/claim/choice.ts';
 import { isIn, makeable } from '../../volume/claim/next.ts';
 import { isService } from '../../volume/makers.ts';
 import type { KnownClaim, KnownNode, StorageTable, User } from '../../volume/table.ts';
 import { SELECTED_NODE } from '../../volume/uses.ts';
-import { isSelectedBy } from './node-affinity.ts';
 import type { Filter } from './plugin.ts';
 import { type Refusal, wontTake } from './refusals.ts';
 import type { Candidate, Scene } from './scene.ts';

@@ -2,7 +2,7 @@
 
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
-import type { PodRequests } from '../../node/protocol.ts';
+import type { PodRequests } from '../../../schemas/protocols/node.ts';
 import { claimKey, claimsOf } from '../../volume/uses.ts';
 import { requestsOf } from '../requests.ts';
 import { replicaOwnerOf } from './default-spread.ts';

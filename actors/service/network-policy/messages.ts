@@ -1,8 +1,8 @@
 // The messages of NetworkPolicies and quotas, for the generated reference.
 
+import type { MessageRow } from '../../../schemas/protocols/message-row.ts';
+import { NodePolicies } from '../../../schemas/protocols/network-policy.ts';
 import { QuotaRelease, QuotaReserve, ReserveAnswer } from '../../admission/quota/events.ts';
-import type { MessageRow } from '../../messages.ts';
-import { NodePolicies } from './protocol.ts';
 
 const toQuota = 'troupe.<cluster>.mail.<shard>.resourcequotas.<namespace>.<name>';
 

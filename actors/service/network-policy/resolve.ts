@@ -4,16 +4,16 @@ import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { NetworkPolicy, PolicyPeer, PolicyPort } from '../../../schemas/network-policy.ts';
 import type { Node } from '../../../schemas/node.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
+import { isSidecar } from '../../../schemas/pod/amounts.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
+import type { Allowance, Isolation, NodePolicies, Span } from '../../../schemas/protocols/network-policy.ts';
 import type { LabelSelector } from '../../../schemas/references.ts';
 import { matches, selectorOf } from '../../../schemas/selector.ts';
 import { entriesIn, sortedEntriesIn } from '../../admission/namespaced.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { View } from '../../kernel/store/view.ts';
 import { gatewayAddress } from '../../node/drivers/network/gateway.ts';
-import { isSidecar } from '../../pod/amounts.ts';
-import type { Allowance, Isolation, NodePolicies, Span } from './protocol.ts';
 import { blockSpans, includes, merged, spansOf } from './spans.ts';
 
 export const POLICIES = 'networkpolicies';

@@ -1,7 +1,7 @@
 // Sets of IPv4 addresses as sorted spans that neither overlap nor touch, as an nftables interval set requires.
 import { isAddress, isNetwork } from '../../../schemas/addresses.ts';
 import { parseRange } from '../../../schemas/ipv4-range.ts';
-import type { Span } from './protocol.ts';
+import type { Span } from '../../../schemas/protocols/network-policy.ts';
 
 /** The span of an IPv4 address or CIDR; none for anything else. */
 export function spansOf(text = ''): Span[] {

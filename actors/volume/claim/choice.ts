@@ -1,9 +1,10 @@
 // Which free volume a claim gets: the smallest that is large enough, and of those of its pod's node. The claims of one
 // pod get one each, the smallest claim first, as in Kubernetes: placement asks whether there are enough on a node, each
 // claim which is its own, and both come to the same. Pure.
+
+import { isSelectedBy } from '../../../schemas/pod/node-selector.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
-import { isSelectedBy } from '../../pod/scheduling/node-affinity.ts';
 import { askedOf, isSelected, mismatch } from '../fit.ts';
 import type { KnownClaim, KnownNode, StorageTable } from '../table.ts';
 import { namedSource } from './data-source.ts';

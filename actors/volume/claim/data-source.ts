@@ -1,12 +1,13 @@
 // What a claim's volume is to hold from the beginning: a snapshot, or what the volume of another claim holds. Rules and
 // words are those of Kubernetes' external provisioner. Pure.
+
+import { isSelectedBy } from '../../../schemas/pod/node-selector.ts';
+import type { ContentSource } from '../../../schemas/protocols/volume.ts';
 import { bytesOf } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import { SNAPSHOT_GROUP } from '../../../schemas/volume/snapshot.ts';
-import { isSelectedBy } from '../../pod/scheduling/node-affinity.ts';
 import { isEnding } from '../finalizers.ts';
-import type { ContentSource } from '../protocol.ts';
 import { managerOf } from '../snapshot/object.ts';
 import { snapshotKey } from '../snapshot/table.ts';
 import type { KnownNode, StorageTable } from '../table.ts';

@@ -2,6 +2,7 @@
 // repeated without harm; none decides anything.
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
+import { type Expand, ExpandAnswer, type VolumeSource } from '../../../schemas/protocols/volume.ts';
 import { bytesOf, formatBytes } from '../../../schemas/quantity.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
@@ -11,7 +12,6 @@ import { secretsFor } from '../driver-secrets.ts';
 import { askMaker } from '../makers.ts';
 import type { VolumeClaimAnswer } from '../persistent-volume/events.ts';
 import { deferredExpansionBytes, PROVISIONED_BY } from '../persistent-volume/object.ts';
-import { type Expand, ExpandAnswer, type VolumeSource } from '../protocol.ts';
 import { storageTableOf } from '../table.ts';
 import { provision } from './provision.ts';
 

@@ -1,7 +1,7 @@
 // What a PersistentVolumeClaim hears, beside the kernel's own events. Wire codec and machine event in one.
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
-import { ContentSource } from '../protocol.ts';
+import { ContentSource } from '../../../schemas/protocols/volume.ts';
 
 const quantities = t.record(t.string, t.string);
 

@@ -1,11 +1,11 @@
 // The verb `measure` of claims: how much the volume holds now, asked of a node that has it. For people who look;
 // nothing of it is stored.
 import { keyOf } from '../../../messaging/identity.ts';
+import type { MeasureAnswer } from '../../../schemas/protocols/volume.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import { epochOf } from '../../kernel/api/node-rules.ts';
 import { notFound } from '../../kernel/api/verbs.ts';
 import type { OwnVerb } from '../../kernel/registry/definition.ts';
-import type { MeasureAnswer } from '../protocol.ts';
 import { storageTableOf } from '../table.ts';
 
 /** Whoever looks waits for it. */

@@ -2,12 +2,12 @@
 // that is made for it. Pure.
 
 import type { KubeObject } from '../../../schemas/object.ts';
+import type { Provisioned } from '../../../schemas/protocols/volume.ts';
 import { formatBytes } from '../../../schemas/quantity.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { PersistentVolume, VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import { deletionAnnotations, provisionerSecret, secretMembers } from '../driver-secrets.ts';
 import { PROVISIONED_BY } from '../persistent-volume/object.ts';
-import type { Provisioned } from '../protocol.ts';
 import { SELECTED_NODE } from '../uses.ts';
 import type { Order } from './events.ts';
 import { type Labels, reachOf } from './reach.ts';

@@ -4,12 +4,12 @@
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { hasCode } from '../../../schemas/errors.ts';
+import { type Provision, ProvisionAnswer } from '../../../schemas/protocols/volume.ts';
 import { bytesOf } from '../../../schemas/quantity.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { provisionerSecret, secretMembers, secretsFor } from '../driver-secrets.ts';
 import { askMaker, isService, REFUSALS } from '../makers.ts';
-import { type Provision, ProvisionAnswer } from '../protocol.ts';
 import { type KnownNode, storageTableOf } from '../table.ts';
 import type { Order } from './events.ts';
 import { isIn } from './next.ts';

@@ -1,7 +1,8 @@
 // Which nodes can use a volume that was made, in the words of its PersistentVolume. Pure.
+
+import type { Provisioned } from '../../../schemas/protocols/volume.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import { isService } from '../makers.ts';
-import type { Provisioned } from '../protocol.ts';
 
 const HOSTNAME = 'kubernetes.io/hostname';
 

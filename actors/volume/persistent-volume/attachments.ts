@@ -1,7 +1,8 @@
 // Which pods have a volume, on which nodes, and whether one more may: Kubernetes' VolumeAttachment and access modes.
 // Pure.
+
+import type { VolumeAttach } from '../../../schemas/protocols/volume.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
-import type { VolumeAttach } from '../protocol.ts';
 
 export interface Attachment {
   readonly node: string;

@@ -5,13 +5,13 @@ import { asTroupeError } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
+import { UnprovisionAnswer, type VolumeSource } from '../../../schemas/protocols/volume.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { Occurrence, PerformEffect } from '../../kernel/registry/definition.ts';
 import { readKept } from '../../kernel/store/kept.ts';
 import { decodeRecord } from '../../kernel/store/record.ts';
 import { deletionSecret, secretsFor } from '../driver-secrets.ts';
 import { askMaker } from '../makers.ts';
-import { UnprovisionAnswer, type VolumeSource } from '../protocol.ts';
 import { storageTableOf } from '../table.ts';
 import { isElsewhere, isUntouched, PROVISIONED_BY, specOf } from './object.ts';
 

@@ -1,7 +1,7 @@
 // What a PersistentVolume hears, beside the kernel's own events. Wire codec and machine event in one.
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
-import { VolumeAttach, VolumeDetach } from '../protocol.ts';
+import { VolumeAttach, VolumeDetach } from '../../../schemas/protocols/volume.ts';
 
 /** A claim asks for the volume: the volume alone says who has it. */
 export const VolumeClaimed = t.type(

@@ -1,8 +1,8 @@
 // What users see of a PersistentVolume's state, and what those who ask it are told. Pure.
 import type { AnyEventObject } from 'xstate';
+import type { AttachAnswer, VolumeAttach } from '../../../schemas/protocols/volume.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import type { ActorRecord } from '../../kernel/store/record.ts';
-import type { AttachAnswer, VolumeAttach } from '../protocol.ts';
 import { refusalOf } from './attachments.ts';
 import type { VolumeClaimAnswer, VolumeEvent } from './events.ts';
 import { refusalFor, type VolumeContext } from './machine.ts';

@@ -3,13 +3,13 @@
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
+import { SnapshotAnswer } from '../../../schemas/protocols/snapshot.ts';
+import { UnprovisionAnswer } from '../../../schemas/protocols/volume.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../../kernel/registry/definition.ts';
 import { readKept } from '../../kernel/store/kept.ts';
 import { secretOfContent, secretsFor } from '../driver-secrets.ts';
 import { askMaker, REFUSALS } from '../makers.ts';
-import { UnprovisionAnswer } from '../protocol.ts';
 import { driverNameFor, managerOf, parametersOf } from '../snapshot/object.ts';
-import { SnapshotAnswer } from '../snapshot/protocol.ts';
 import { storageTableOf } from '../table.ts';
 import { specOf } from './machine.ts';
 

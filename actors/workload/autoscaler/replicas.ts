@@ -2,10 +2,10 @@
 
 import type { AutoscalerSpec, MetricTarget, MetricValue } from '../../../schemas/autoscaler/spec.ts';
 import { findCondition } from '../../../schemas/conditions.ts';
+import { isSidecar } from '../../../schemas/pod/amounts.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { addQuantities, nanosOf } from '../../../schemas/quantity.ts';
 import type { NodeUse } from '../../../schemas/usage.ts';
-import { isSidecar } from '../../pod/amounts.ts';
 import { isPodReady } from '../../pod/disruption/budgets.ts';
 
 /** For this long after a pod starts, its CPU usage counts only if it was ready for the whole sample. */

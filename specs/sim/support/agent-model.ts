@@ -4,7 +4,6 @@
 
 import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
 import { Router } from '../../../actors/kernel/sharding/router.ts';
-import type { Offer, ReportAnswer, Run, Stop } from '../../../actors/node/protocol.ts';
 import { requestsOf } from '../../../actors/pod/requests.ts';
 import type { SimProcess } from '../../../lab/sim/process.ts';
 import { decode, encode, respondError } from '../../../messaging/envelope.ts';
@@ -12,6 +11,7 @@ import type { Message, Subscription, Timer } from '../../../messaging/ports.ts';
 import { parseNodeVerb, type Subjects, subjectsOf } from '../../../messaging/subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import type { Offer, ReportAnswer, Run, Stop } from '../../../schemas/protocols/node.ts';
 
 export interface Running {
   readonly uid: string;

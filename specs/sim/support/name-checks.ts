@@ -1,7 +1,7 @@
 // What must hold of node names: each is one machine's at a time, by the node's record; a machine that never had it
 // starts nothing; and no two nodes have one range of pod addresses.
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
-import type { Held } from '../../../actors/node/holder.ts';
+import type { Held } from '../../../schemas/protocols/node-holder.ts';
 import type { Committed } from './invariants.ts';
 import type { CheckedNode } from './nodes.ts';
 

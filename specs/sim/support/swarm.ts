@@ -1,7 +1,8 @@
 // What one seed is about: how large its cluster is and which faults are switched on, at which rates. Each seed draws a
 // subset, since faults that are always all on hide each other.
-import { PROMISE_MS } from '../../../actors/node/protocol.ts';
+
 import type { Random } from '../../../messaging/ports.ts';
+import { PROMISE_MS } from '../../../schemas/protocols/node.ts';
 import { SHAPES, type Shape } from './shapes.ts';
 
 /** Rates are per message, write, read or watched entry, in [0, 1); 0 is off. */

@@ -1,7 +1,6 @@
 // A cluster in memory with a command line beside it: commands run in-process against a real host, and what
 // they print is kept.
 import { type RunningHost, startHost } from '../../../actors/host.ts';
-import type { LogsRequest } from '../../../actors/node/protocol.ts';
 import { UsageError } from '../../../cli/errors.ts';
 import type { Input, Io, SourceText } from '../../../cli/io.ts';
 import { run } from '../../../cli/run.ts';
@@ -19,6 +18,7 @@ import {
 } from '../../../messaging/stream/index.ts';
 import { parseNodeVerb } from '../../../messaging/subjects.ts';
 import { silentTrace, systemClock } from '../../../messaging/system/index.ts';
+import type { LogsRequest } from '../../../schemas/protocols/node.ts';
 import { FakeAgent } from '../../support/fake-agent.ts';
 
 export interface Outcome {

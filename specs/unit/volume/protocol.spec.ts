@@ -1,5 +1,5 @@
 import { isRight } from 'fp-ts/lib/Either.js';
-import { AttachAnswer, ProvisionAnswer } from '../../../actors/volume/protocol.ts';
+import { AttachAnswer, ProvisionAnswer } from '../../../schemas/protocols/volume.ts';
 
 test('a volume is made with all that its object needs, or under way', () => {
   const source = { local: { path: '/volumes/pvc-1' } };

@@ -2,10 +2,8 @@
 
 import type * as t from 'io-ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
+import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import { type Automount, addAutomount } from '../../../access/service-account/automount.ts';
-import { Expand, Measure, Provision, Unprovision } from '../../../volume/protocol.ts';
-import { RemoveSnapshot, TakeSnapshot } from '../../../volume/snapshot/protocol.ts';
 import {
   AttachRequest,
   ExecRequest,
@@ -14,8 +12,10 @@ import {
   PortForwardRequest,
   Run,
   Stop,
-} from '../../protocol.ts';
-import { allContainersOf } from '../pod/containers.ts';
+} from '../../../../schemas/protocols/node.ts';
+import { RemoveSnapshot, TakeSnapshot } from '../../../../schemas/protocols/snapshot.ts';
+import { Expand, Measure, Provision, Unprovision } from '../../../../schemas/protocols/volume.ts';
+import { type Automount, addAutomount } from '../../../access/service-account/automount.ts';
 import { isUid } from '../pod/kept.ts';
 
 function read<A>(codec: t.Type<A, unknown, unknown>, value: unknown): A {

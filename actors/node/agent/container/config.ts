@@ -2,9 +2,9 @@
 // thrown as a ConfigProblem, which users see as CreateContainerConfigError.
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
+import { oomScoreAdjustOf } from '../../../../schemas/pod/qos.ts';
 import type { ContainerConfig } from '../../ports/runtime.ts';
 import { containerBounds } from '../pod/bounds.ts';
-import { oomScoreAdjustOf } from '../pod/qos.ts';
 import { namespacesOf, podLabels } from '../pod/sandbox.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { volumeDevices } from '../volumes/mounts.ts';

@@ -1,11 +1,11 @@
 // One container of a pod in memory: its machine in a cell, bound to the effects, and the ids of its earlier runs.
 import type { AnyEventObject } from 'xstate';
+import { isSidecar } from '../../../../schemas/pod/amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { BACK_OFF_ANNOTATIONS, backOffSeconds } from '../../../../schemas/pod/life-rules.ts';
 import { Cell } from '../../../kernel/activation/cell.ts';
 import type { Effect, State } from '../../../kernel/activation/step.ts';
-import { isSidecar } from '../../../pod/amounts.ts';
 import { ephemeralOf, isInit } from '../pod/containers.ts';
 import { Probes } from '../probes/probes.ts';
 import { containerStepper, type NodeScope } from '../scope.ts';

@@ -1,7 +1,7 @@
 // Whom a machine that is short of something lets go of first, as kubelet ranks its pods: who uses more than it asked
 // for, then who has the lower priority, then who uses the most beyond what it asked for. Pure.
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
-import { isCritical } from '../pod/qos.ts';
+import { isCritical } from '../../../../schemas/pod/qos.ts';
 import { quantityOf, type Shortage } from './thresholds.ts';
 
 /** What one container has of what is short. */

@@ -1,10 +1,10 @@
 // Watches what is left of the machine: says which conditions of the node hold, and lets go of pods, one at a look,
 // while there is too little. For disks, dead containers and unused images go first. A condition holds on for a while
 // after the last shortage, so that pods do not come back to where they were driven from.
-import { podRequest, requestOf } from '../../../pod/amounts.ts';
+import { podRequest, requestOf } from '../../../../schemas/pod/amounts.ts';
+import { containersOf } from '../../../../schemas/pod/containers.ts';
 import type { MachineLevels } from '../../ports/machine.ts';
 import type { ContainerStats } from '../../ports/runtime.ts';
-import { containersOf } from '../pod/containers.ts';
 import { removeDeadContainers, saveRemovedRuns } from '../pod/dead-containers.ts';
 import { EVICTION_GRACE_SECONDS, evict, isEnding } from '../pod/eviction.ts';
 import type { Roster } from '../pod/roster.ts';

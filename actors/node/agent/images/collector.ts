@@ -1,7 +1,7 @@
 // Removes images that no container uses when the disk fills up, longest unused first, as kubelet does. Never one that a
 // container was made from or is about to be, that the runtime needs itself, or that is being pulled.
 
-import { parseImageName } from '../../ports/image-name.ts';
+import { parseImageName } from '../../../../schemas/pod/image-name.ts';
 import type { DiskSpace, DiskUsage } from '../../ports/machine.ts';
 import type { Image } from '../../ports/runtime.ts';
 import { type NodeScope, nodeReference } from '../scope.ts';

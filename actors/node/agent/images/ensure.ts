@@ -1,7 +1,7 @@
 // Gets a container's image here, by its pull policy, and says in kubelet's words how that went. Decides nothing about
 // trying again.
 import { asTroupeError } from '../../../../messaging/envelope.ts';
-import { type ImageName, parseImageName } from '../../ports/image-name.ts';
+import { type ImageName, parseImageName } from '../../../../schemas/pod/image-name.ts';
 import { type Image, runtimeErrorKind } from '../../ports/runtime.ts';
 import type { ContainerScope } from '../container/effects.ts';
 import type { ContainerEvent } from '../container/run.ts';

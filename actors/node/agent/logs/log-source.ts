@@ -1,9 +1,9 @@
 // Which file holds the log that is asked for, or in Kubernetes' words why there is none.
 import { TroupeError } from '../../../../schemas/errors.ts';
-import type { LogsRequest } from '../../protocol.ts';
+import { allContainersOf } from '../../../../schemas/pod/containers.ts';
+import type { LogsRequest } from '../../../../schemas/protocols/node.ts';
 import { logPathOf } from '../container/config.ts';
 import type { Observation } from '../container/run.ts';
-import { allContainersOf } from '../pod/containers.ts';
 import { logFolderOf } from '../pod/sandbox.ts';
 import type { PodWorker } from '../pod/worker.ts';
 

@@ -3,6 +3,7 @@
 import { NO_BALANCING } from '../../../../schemas/node.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { gatewayAddress } from '../../drivers/network/gateway.ts';
+import type { Arrivals } from '../../ports/arrivals.ts';
 import type { AgentOptions } from '../agent-options.ts';
 import type { Wire } from '../api/wire.ts';
 import type { SandboxFound } from '../pod/events.ts';
@@ -16,7 +17,7 @@ import { ServiceSubjects } from './nats-proxy/subjects.ts';
 import { Peers } from './peers.ts';
 import { PolicyEnforcer } from './policy/enforcer.ts';
 import { Announcer } from './proxy/announcer.ts';
-import { type Arrivals, untilTaken } from './proxy/arrivals.ts';
+import { untilTaken } from './proxy/arrivals.ts';
 import { Drain } from './proxy/drain.ts';
 import { OwnZone } from './proxy/own-zone.ts';
 import { ServiceProxy } from './proxy/proxy.ts';

@@ -1,8 +1,9 @@
 // CPU and memory as Linux counts them, for a container and for a pod as a whole: requests become shares, limits become
 // quota and a bound on memory, as Kubernetes translates them. Pure.
+
+import { limitOf, podLimit, podRequest, requestOf } from '../../../../schemas/pod/amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
-import { limitOf, podLimit, podRequest, requestOf } from '../../../pod/amounts.ts';
 import type { CgroupBounds } from '../../ports/machine.ts';
 import type { ContainerResources } from '../../ports/runtime.ts';
 

@@ -1,24 +1,12 @@
 // Which containers a pod has, and what each is in it. Pure.
 
+import { isSidecar } from '../../../../schemas/pod/amounts.ts';
 import type { Container, EphemeralContainer } from '../../../../schemas/pod/container.ts';
+import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import type { State } from '../../../kernel/activation/step.ts';
-import { isSidecar } from '../../../pod/amounts.ts';
 import type { ContainerContext, Observation } from '../container/run.ts';
 import type { PodSettings } from './events.ts';
-
-/** Init and regular containers, in the order in which they start. */
-export function containersOf(spec: Partial<PodSpec> | undefined): readonly Container[] {
-  return [...(spec?.initContainers ?? []), ...(spec?.containers ?? [])];
-}
-
-/** Including ephemeral containers, which count for neither resources nor the pod's phase. */
-export function allContainersOf(spec: Partial<PodSpec> | undefined): readonly Container[] {
-  return spec?.ephemeralContainers
-    ? [...containersOf(spec), ...spec.ephemeralContainers]
-    : containersOf(spec);
-}
 
 export function ephemeralOf({ spec }: Pod, name: string | undefined): EphemeralContainer | undefined {
   return spec?.ephemeralContainers?.find((container) => container.name === name);

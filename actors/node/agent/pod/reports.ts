@@ -6,7 +6,7 @@ import { hashOf } from '../../../../messaging/identity.ts';
 import type { Clock, Timer, Trace } from '../../../../messaging/ports.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodStatus } from '../../../../schemas/pod/pod-status.ts';
-import type { NodeReported, ReportAnswer } from '../../protocol.ts';
+import type { NodeReported, ReportAnswer } from '../../../../schemas/protocols/node.ts';
 import { Delivery } from '../api/delivery.ts';
 import type { Wire } from '../api/wire.ts';
 import type { AgentLimits } from '../limits.ts';

@@ -4,9 +4,9 @@
 
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
+import type { Accepted, Offer, OfferAnswer, Stop } from '../../../../schemas/protocols/node.ts';
 import { requestsOf } from '../../../pod/requests.ts';
 import { besideOf } from '../../../pod/scheduling/beside.ts';
-import type { Accepted, Offer, OfferAnswer, Stop } from '../../protocol.ts';
 import type { Wire } from '../api/wire.ts';
 import type { Promises } from '../resources/promises.ts';
 import type { NodeScope } from '../scope.ts';

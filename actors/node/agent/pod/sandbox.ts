@@ -1,9 +1,10 @@
 // A pod's sandbox as the runtime is to make it: names, labels, network, namespaces, control group. Pure.
+
+import { isSidecar } from '../../../../schemas/pod/amounts.ts';
+import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
-import { isSidecar } from '../../../pod/amounts.ts';
 import type { NamespaceModes, PortMapping, SandboxConfig, SeccompProfile } from '../../ports/runtime.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
-import { allContainersOf } from './containers.ts';
 import { dnsOf } from './dns.ts';
 import { kernelHostname } from './hostname.ts';
 import { sysctlsOf } from './sysctls.ts';

@@ -1,17 +1,18 @@
 // What users see of a pod on its node: a v1 PodStatus worked out the way kubelet does, from the pod's and its
 // containers' states. Pure: transition times come from the status before and the time given in.
+
+import { isSidecar } from '../../../../schemas/pod/amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import type { ContainerStatus, PodStatus } from '../../../../schemas/pod/pod-status.ts';
+import { qosClassOf } from '../../../../schemas/pod/qos.ts';
 import { timestamp } from '../../../../schemas/time.ts';
 import type { State } from '../../../kernel/activation/step.ts';
-import { isSidecar } from '../../../pod/amounts.ts';
 import type { ContainerContext } from '../container/run.ts';
 import { containerStatusOf } from '../container/status.ts';
 import { conditionsOf, disruption, endOf, hasRun, type Phase, type Statuses } from './conditions.ts';
 import type { PodContext, PodFailure } from './events.ts';
-import { qosClassOf } from './qos.ts';
 
 export interface PodView {
   readonly pod: Pod;

@@ -1,8 +1,9 @@
 // The containers of one pod in memory: makes a unit for each, started or adopted, and keeps their counts when the
 // sandbox they ran in is replaced. It passes events on and decides nothing.
+
+import { isSidecar } from '../../../../schemas/pod/amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { State } from '../../../kernel/activation/step.ts';
-import { isSidecar } from '../../../pod/amounts.ts';
 import { seen } from '../container/effects.ts';
 import { type ContainerContext, type Health, type Observation, secondsLeft } from '../container/run.ts';
 import { ContainerUnit, settingsOf, type UnitScope } from '../container/unit.ts';

@@ -8,7 +8,7 @@ import type { ActorId } from '../../../../messaging/identity.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../../schemas/pod/phase.ts';
-import type { ReportAnswer } from '../../protocol.ts';
+import type { ReportAnswer } from '../../../../schemas/protocols/node.ts';
 import type { Wire } from '../api/wire.ts';
 import { isUid } from '../pod/kept.ts';
 import type { Roster } from '../pod/roster.ts';

@@ -2,9 +2,9 @@
 // to and begins without, when nobody answers soon: with NATS or all hosts away its pods are kept and names are served.
 import { AwaitedBus } from '../../../../messaging/awaited-bus.ts';
 import type { Clock, Store, World } from '../../../../messaging/ports.ts';
+import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { ClusterShape } from '../../../kernel/api/node-desk.ts';
-import { POD_NETWORK } from '../../effects.ts';
 import type { Files } from '../../ports/machine.ts';
 import { clusterShape } from './cluster-shape.ts';
 

@@ -8,7 +8,7 @@ import type { Random } from '../../../../messaging/ports.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Node } from '../../../../schemas/node.ts';
-import type { NodeClaimAnswer } from '../../events.ts';
+import type { NodeClaimAnswer } from '../../../../schemas/protocols/node-holder.ts';
 import type { Wire } from '../api/wire.ts';
 import type { Roster } from '../pod/roster.ts';
 import type { NodeScope } from '../scope.ts';

@@ -2,10 +2,10 @@
 // nor puts pods side by side of which one repels the other. A promise lapses unless the order to run follows;
 // an order makes it a commitment until the pod has ended or is gone.
 import type { Clock } from '../../../../messaging/ports.ts';
+import { type PodRequests, PROMISE_MS } from '../../../../schemas/protocols/node.ts';
 import { type Beside, standsAgainst, TOO_NEAR } from '../../../pod/scheduling/beside.ts';
 import { areSame, lacksOf, NO_PORTS } from '../../../pod/scheduling/resources.ts';
 import type { Room } from '../../../pod/scheduling/scene.ts';
-import { type PodRequests, PROMISE_MS } from '../../protocol.ts';
 
 export type NodeCapacity = Room;
 

@@ -1,11 +1,12 @@
 // What pods take of the node's disk: the layers their containers write to, their logs, their emptyDirs. A pod that
 // takes more than its limits say is evicted, in kubelet's words. Nothing is measured while no pod has such limits.
+
+import { limitOf } from '../../../../schemas/pod/amounts.ts';
+import { containersOf } from '../../../../schemas/pod/containers.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import { addQuantities } from '../../../../schemas/quantity.ts';
-import { limitOf } from '../../../pod/amounts.ts';
 import type { Files } from '../../ports/machine.ts';
 import type { ContainerStats } from '../../ports/runtime.ts';
-import { containersOf } from '../pod/containers.ts';
 import { evict, isEnding } from '../pod/eviction.ts';
 import type { Roster } from '../pod/roster.ts';
 import { logFolderOf } from '../pod/sandbox.ts';

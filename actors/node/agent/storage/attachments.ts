@@ -4,7 +4,12 @@
 // takes one step at a time; a step that does not end is said, not waited for.
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
-import type { AttachAnswer, Expand, ExpandAnswer, MeasureAnswer } from '../../../volume/protocol.ts';
+import type {
+  AttachAnswer,
+  Expand,
+  ExpandAnswer,
+  MeasureAnswer,
+} from '../../../../schemas/protocols/volume.ts';
 import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import type { Wire } from '../api/wire.ts';

@@ -1,16 +1,16 @@
 // The persistent volumes of a pod, from what the cluster says of its claims, in kubelet's words where it cannot have
 // one. Pure.
 import type { KubeObject } from '../../../../schemas/object.ts';
+import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
+import { claimNameOf } from '../../../../schemas/pod/volume-claims.ts';
 import type { ClaimStatus } from '../../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../../schemas/volume/claim-spec.ts';
 import type { VolumeSpec } from '../../../../schemas/volume/persistent-volume.ts';
 import { deferredExpansionBytes } from '../../../volume/persistent-volume/object.ts';
-import { claimNameOf } from '../../../volume/uses.ts';
 import type { MachineVolume, VolumeUse } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
-import { allContainersOf } from '../pod/containers.ts';
 
 /** Each pod has a folder of its own. */
 const FOLDER = 'claims';

@@ -1,9 +1,10 @@
 // How much a volume in memory may hold: the least of what it asks for, what the pod may use, and what the node has; as
 // Kubernetes sizes them. Pure.
+
+import { containersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
 import { bytesOf } from '../../../../schemas/quantity.ts';
-import { containersOf } from '../pod/containers.ts';
 
 export function memorySizeBytes(pod: Pod, { emptyDir }: Volume, nodeBytes: number): number {
   const asked = emptyDir?.sizeLimit === undefined ? 0 : bytesOf(emptyDir.sizeLimit);

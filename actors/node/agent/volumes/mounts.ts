@@ -2,6 +2,7 @@
 // parts of volumes it has pinned by the port. What cannot be mounted is a ConfigProblem of the container.
 import { posix } from 'node:path';
 import type { Container, VolumeMount } from '../../../../schemas/pod/container.ts';
+import { containersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
 import type { Device, Mount } from '../../ports/runtime.ts';
@@ -9,7 +10,6 @@ import { partsOf } from '../../ports/volume-paths.ts';
 import { VolumeProblem, type Volumes } from '../../ports/volumes.ts';
 import { expandVariables } from '../container/environment.ts';
 import { ConfigProblem } from '../container/security.ts';
-import { containersOf } from '../pod/containers.ts';
 import { useOf } from '../storage/claims.ts';
 import { folderOf, isOfFiles, podFolder } from './sources.ts';
 

@@ -1,11 +1,12 @@
 // Which volumes of a pod there are to prepare, of what make each is, where it lies and which objects it takes its
 // files from. Pure.
+
+import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
-import { claimNameOf } from '../../../volume/uses.ts';
+import { claimNameOf } from '../../../../schemas/pod/volume-claims.ts';
 import type { Reference } from '../../ports/references.ts';
 import { IN_MEMORY } from '../../ports/volumes.ts';
-import { allContainersOf } from '../pod/containers.ts';
 import { claimPath } from '../storage/claims.ts';
 
 const FOLDER = 'pods';

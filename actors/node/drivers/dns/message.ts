@@ -1,6 +1,8 @@
 // Questions and answers as bytes, with EDNS(0): the only file that knows dns-packet. What is no question is refused or
 // dropped here. Pure.
+
 import { decode, encode, type Packet, type Answer as PacketRecord } from 'dns-packet';
+import type { Way } from '../../ports/dns-sockets.ts';
 import { FLAG, fitted, HEADER_BYTES, OPT, questionEnd, viewOf, withQuestion } from './bytes.ts';
 import { type Answer, type Question, RCODE, type Record, TTL_SECONDS } from './records.ts';
 
@@ -14,8 +16,6 @@ const OPCODE = 0x7800;
 const IN = 1;
 const DNSSEC_OK = 0x8000;
 const ALIASED: ReadonlySet<string> = new Set(['A', 'AAAA', 'CNAME', 'SRV', 'TXT']);
-
-export type Way = 'udp' | 'tcp';
 
 export interface Query {
   readonly id: number;

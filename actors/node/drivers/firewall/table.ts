@@ -4,7 +4,7 @@
 // and before masquerading. Postrouting is the one hook where that holds for routed, bridged and IPVS traffic alike.
 // Packets for the node itself are filtered in the input hook, after IPVS (priority 99) has taken those for Services.
 import { dotted } from '../../../../schemas/ipv4-range.ts';
-import type { Allowance, Span } from '../../../service/network-policy/protocol.ts';
+import type { Allowance, Span } from '../../../../schemas/protocols/network-policy.ts';
 import type { FirewallRules } from '../../ports/firewall.ts';
 
 /** The address fields of the isolated pod and of its peer. */

@@ -1,8 +1,9 @@
 // Lets pods reach the world outside the cluster: what leaves the machine from a pod's address bears the
 // machine's own. One nftables table per node, written and removed as a whole. Traffic between pods is never
 // touched.
+
+import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
-import { POD_NETWORK } from '../../effects.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { noTable } from './nftables/remove-table.ts';
 import type { Run } from './real-routes.ts';

@@ -2,7 +2,7 @@
 // half open, and those it had no room for. Of the last the pod's own side knows only that there were some: their
 // clients go on asking, and are found among the flows of the node.
 import { readFile } from 'node:fs/promises';
-import type { Arrivals } from '../../agent/network/proxy/arrivals.ts';
+import type { Arrivals } from '../../ports/arrivals.ts';
 import { runProgram } from '../runtime/programs.ts';
 import type { Run } from './real-routes.ts';
 

@@ -2,9 +2,9 @@
 // node's own, so that they are found again after a crash, and two nodes of a machine never touch each
 // other's. What is there is read each time and only what differs is written, in one batch.
 import { createHash } from 'node:crypto';
+import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { networkOf } from '../../../../schemas/ipv4-range.ts';
-import { POD_NETWORK } from '../../effects.ts';
 import { type ProgramResult, runProgram } from '../runtime/programs.ts';
 import { foreignRoutes, type KernelRoute } from './foreign-routes.ts';
 import { type PodRoute, type PodRoutes, sameRoute } from './routes.ts';

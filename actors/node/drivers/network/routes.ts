@@ -3,9 +3,9 @@
 // VXLAN. Node objects come from the network, so nothing in them is believed that is not an address, or a
 // range of pods nobody else has.
 
+import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { contains, networkOf, overlaps } from '../../../../schemas/ipv4-range.ts';
 import type { Node } from '../../../../schemas/node.ts';
-import { POD_NETWORK } from '../../effects.ts';
 
 /** The way to the pods of one other machine. */
 export interface PodRoute {

@@ -1,6 +1,6 @@
 // The calls of the runtime port that are about images.
 import type { Clock } from '../../../../messaging/ports.ts';
-import { parseImageName } from '../../ports/image-name.ts';
+import { parseImageName } from '../../../../schemas/pod/image-name.ts';
 import type { RegistryAuth, Runtime } from '../../ports/runtime.ts';
 import { type ContentCalls, watchPull } from './containerd-progress.ts';
 import { type Call, DEADLINE_MS, ifThere } from './cri-call.ts';

@@ -4,14 +4,14 @@ import { existsSync, readdirSync } from 'node:fs';
 import { chmod, mkdir, realpath, rename, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { Clock, Trace } from '../../../../messaging/ports.ts';
+import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../../../schemas/protocols/snapshot.ts';
 import type {
   Expand,
   ExpandAnswer,
   Provision,
   ProvisionAnswer,
   Unprovision,
-} from '../../../volume/protocol.ts';
-import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../../volume/snapshot/protocol.ts';
+} from '../../../../schemas/protocols/volume.ts';
 import type { References } from '../../ports/references.ts';
 import { LOOP, type MachineVolume, ON_THIS_NODE, type Storage, type VolumeUse } from '../../ports/storage.ts';
 import { checkOrder, fileSystemOf, unknownProvisioner } from '../../ports/storage-rules.ts';

@@ -6,10 +6,10 @@ import { MemoryFiles } from '../../../../actors/node/drivers/files/memory.ts';
 import { MemoryStorage } from '../../../../actors/node/drivers/storage/memory.ts';
 import { MemoryVolumes } from '../../../../actors/node/drivers/volumes/memory.ts';
 import type { MachineVolume } from '../../../../actors/node/ports/storage.ts';
-import type { AttachAnswer } from '../../../../actors/volume/protocol.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { silentTrace } from '../../../../messaging/system/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
+import type { AttachAnswer } from '../../../../schemas/protocols/volume.ts';
 
 const REASON = 'volume is already used by pod(s) default/c';
 

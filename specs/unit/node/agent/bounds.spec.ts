@@ -1,7 +1,7 @@
 import { containerBounds, podBounds } from '../../../../actors/node/agent/pod/bounds.ts';
-import { oomScoreAdjustOf, qosClassOf } from '../../../../actors/node/agent/pod/qos.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
+import { oomScoreAdjustOf, qosClassOf } from '../../../../schemas/pod/qos.ts';
 
 const MEMORY = 8 * 1024 ** 3;
 const container = (requests: object | undefined, limits?: object, more: object = {}) =>

@@ -1,5 +1,5 @@
 import type { SimulatedImage } from '../../../../actors/node/drivers/simulated/runtime-images.ts';
-import { Pulling } from '../../../../actors/node/protocol.ts';
+import { Pulling } from '../../../../schemas/protocols/node.ts';
 import { aPod, type StageOptions, stage } from '../../../support/fake-host.ts';
 
 const PASSWORD = 'correct-horse';

@@ -1,7 +1,7 @@
 import { Promises } from '../../../../actors/node/agent/resources/promises.ts';
-import { type PodRequests, PROMISE_MS } from '../../../../actors/node/protocol.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
+import { type PodRequests, PROMISE_MS } from '../../../../schemas/protocols/node.ts';
 
 const asks = (cpuMillis: number, memoryBytes = 0, ...ports: number[]) => ({
   cpuMillis,

@@ -6,7 +6,7 @@ import { Forwarder } from '../../../../actors/node/agent/network/dns/forward.ts'
 import { Zone } from '../../../../actors/node/agent/network/dns/zone.ts';
 import { DNS_LIMITS } from '../../../../actors/node/drivers/dns/limits.ts';
 import { MemoryNameSockets } from '../../../../actors/node/drivers/dns/memory-sockets.ts';
-import type { Way } from '../../../../actors/node/drivers/dns/message.ts';
+import type { Way } from '../../../../actors/node/ports/dns-sockets.ts';
 import { ManualClock } from '../../../../messaging/memory/manual-clock.ts';
 import { seededRandom } from '../../../../messaging/memory/seeded-random.ts';
 import { silentTrace } from '../../../../messaging/system/trace.ts';

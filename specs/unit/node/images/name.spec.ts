@@ -1,5 +1,5 @@
 import { goDuration, pullPolicyOf } from '../../../../actors/node/agent/images/ensure.ts';
-import { type ImageName, parseImageName } from '../../../../actors/node/ports/image-name.ts';
+import { type ImageName, parseImageName } from '../../../../schemas/pod/image-name.ts';
 
 const DIGEST = `sha256:${'0a'.repeat(32)}`;
 

@@ -8,10 +8,10 @@ import {
   type Query,
   readQuery,
   redirected,
-  type Way,
   writeAnswer,
 } from '../../../drivers/dns/message.ts';
 import { type Answer, RCODE } from '../../../drivers/dns/records.ts';
+import type { Way } from '../../../ports/dns-sockets.ts';
 import type { Forwarder } from './forward.ts';
 import type { Zone } from './zone.ts';
 

@@ -4,9 +4,9 @@
 import type { Clock, Random } from '../../../../../messaging/ports.ts';
 import { FLAG, isTruncated, questionEnd, viewOf } from '../../../drivers/dns/bytes.ts';
 import type { DnsLimits } from '../../../drivers/dns/limits.ts';
-import { asked, type Query, type Way } from '../../../drivers/dns/message.ts';
+import { asked, type Query } from '../../../drivers/dns/message.ts';
 import { RCODE } from '../../../drivers/dns/records.ts';
-import type { NameSockets, Place } from '../../../ports/dns-sockets.ts';
+import type { NameSockets, Place, Way } from '../../../ports/dns-sockets.ts';
 import { AnswerCache } from './cache.ts';
 
 export interface ForwarderOptions {

@@ -1,18 +1,8 @@
 // Connections that were led to a pod and that its containers have not taken yet. Where they have too little processor
 // time these wait, or are asked for again after a second or more; they would be lost if the containers ended now.
+
 import type { Clock } from '../../../../../messaging/ports.ts';
-
-/** Where the pod is. */
-export interface Arrival {
-  readonly ip: string;
-  /** A process in its network namespace. */
-  readonly pid: number;
-}
-
-export interface Arrivals {
-  /** Whether there are such connections. */
-  areAwaited(pod: Arrival): Promise<boolean>;
-}
+import type { Arrival, Arrivals } from '../../../ports/arrivals.ts';
 
 const FIRST_PAUSE_MS = 20;
 const LONGEST_PAUSE_MS = 1_000;

@@ -4,7 +4,7 @@
 //
 // ip_vs cannot change several things at once. So a port gets its pods before the filter lets anybody in, and an address
 // last; what fails midway is put right by the next `keep`.
-import { POD_NETWORK } from '../../../effects.ts';
+import { POD_NETWORK } from '../../../../../schemas/addresses.ts';
 import type { PacketRules, PortRoute, PortRoutes } from '../../../ports/proxy.ts';
 import { runProgram } from '../../runtime/programs.ts';
 import { Flows } from '../nftables/forget-flows.ts';

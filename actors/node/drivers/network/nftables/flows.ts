@@ -1,8 +1,9 @@
 // Flows of UDP that the kernel still leads where they should not go any more: nobody closes them, so that a client that
 // goes on sending would never be led anew, and would reach whoever gets the address of its pod next. Found among all
 // flows, as conntrack(8) lists them, by what is led otherwise than before. Pure.
+
+import { POD_NETWORK } from '../../../../../schemas/addresses.ts';
 import { contains } from '../../../../../schemas/ipv4-range.ts';
-import { POD_NETWORK } from '../../../effects.ts';
 import type { PortRoute, PortRoutes, Target } from '../../../ports/proxy.ts';
 
 /**

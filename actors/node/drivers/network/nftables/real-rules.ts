@@ -3,8 +3,8 @@
 // not as it should be, the kernel itself is asked what there is.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { POD_NETWORK } from '../../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
-import { POD_NETWORK } from '../../../effects.ts';
 import type { PacketRules, PortRoutes } from '../../../ports/proxy.ts';
 import { type ProgramResult, runProgram } from '../../runtime/programs.ts';
 import type { Run } from '../real-routes.ts';

@@ -1,5 +1,5 @@
 // The Secrets that a volume refers to for its driver, read from the cluster for each call and kept nowhere.
-import { type SecretReference, secretTexts } from '../../../../volume/driver-secrets.ts';
+import { type SecretReference, secretTexts } from '../../../../../schemas/volume/secret-references.ts';
 import type { References } from '../../../ports/references.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
 

@@ -1,8 +1,12 @@
 // Snapshots of CSI drivers, and volumes that begin with what a snapshot or another volume holds. A driver that does not
 // offer them is not asked; one that would make an empty volume instead has it taken back.
 import { TroupeError } from '../../../../../schemas/errors.ts';
-import type { Provision } from '../../../../volume/protocol.ts';
-import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../../../volume/snapshot/protocol.ts';
+import type {
+  RemoveSnapshot,
+  SnapshotAnswer,
+  TakeSnapshot,
+} from '../../../../../schemas/protocols/snapshot.ts';
+import type { Provision } from '../../../../../schemas/protocols/volume.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
 import type { CsiDriver, Wire } from './driver.ts';
 

@@ -9,7 +9,7 @@ import type {
   Provision,
   ProvisionAnswer,
   Unprovision,
-} from '../../../../volume/protocol.ts';
+} from '../../../../../schemas/protocols/volume.ts';
 import type { MachineVolume, VolumeUse } from '../../../ports/storage.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
 import { isMounted } from '../../runtime/mounts.ts';

@@ -2,7 +2,7 @@
 // the agent on the Pod's mailbox. Everything is level-triggered: each message says what is, so that a lost,
 // doubled or late one does no harm.
 import * as t from 'io-ts';
-import { meta } from '../../schemas/meta.ts';
+import { meta } from '../meta.ts';
 
 export const HostPort = t.type({ port: t.number, protocol: t.string, hostIP: t.string }, 'HostPort');
 export type HostPort = t.TypeOf<typeof HostPort>;

@@ -1,7 +1,7 @@
 // The conversation about snapshots between the cluster and its machines, as codecs. A VolumeSnapshotContent asks a node
 // that serves its driver on `node.<node>.<verb>`. Each may be asked again at any time: the name says what is done.
 import * as t from 'io-ts';
-import { meta } from '../../../schemas/meta.ts';
+import { meta } from '../meta.ts';
 
 const secrets = meta(t.record(t.string, t.string), 'Credentials for the CSI driver. Never stored.');
 

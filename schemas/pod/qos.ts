@@ -1,10 +1,11 @@
 // A pod's quality of service and what follows from it for the kernel: whom it kills first when memory runs out. The
 // rules are kubelet's. Pure.
-import type { Container } from '../../../../schemas/pod/container.ts';
-import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
-import type { PodStatus } from '../../../../schemas/pod/pod-status.ts';
-import { isSidecar, limitOf, requestOf } from '../../../pod/amounts.ts';
+
+import { isSidecar, limitOf, requestOf } from './amounts.ts';
+import type { Container } from './container.ts';
 import { containersOf } from './containers.ts';
+import type { PodSpec } from './pod-spec.ts';
+import type { PodStatus } from './pod-status.ts';
 
 export type QosClass = NonNullable<PodStatus['qosClass']>;
 

@@ -2,7 +2,7 @@
 // `node.<node>.<verb>` to make, grow or remove what a volume stands for; an agent asks a PersistentVolume's mailbox
 // before it gives the volume to a pod. Each may be asked again at any time: the name says whether it is done already.
 import * as t from 'io-ts';
-import { meta } from '../../schemas/meta.ts';
+import { meta } from '../meta.ts';
 
 /** What a volume stands for: exactly one member of a PersistentVolume's spec. */
 export const VolumeSource = t.partial(

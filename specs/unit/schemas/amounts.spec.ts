@@ -1,6 +1,6 @@
-import { podLimit, podRequest } from '../../../actors/pod/amounts.ts';
 import { requestsOf } from '../../../actors/pod/requests.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import { podLimit, podRequest } from '../../../schemas/pod/amounts.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 
 const one = (cpu: string, more: object = {}) => ({

@@ -1,9 +1,10 @@
 // What a pod asks for of one resource, and the most it may use: summed over its containers as Kubernetes does
 // it. Init containers run one after another beside the sidecars started before them, so the largest moment
 // counts. Pure.
-import type { Container } from '../../schemas/pod/container.ts';
-import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
-import { bytesOf, cpuMillis } from '../../schemas/quantity.ts';
+
+import { bytesOf, cpuMillis } from '../quantity.ts';
+import type { Container } from './container.ts';
+import type { PodSpec } from './pod-spec.ts';
 
 /** `cpu`, `memory`, `ephemeral-storage`, or what only some machines have. */
 export type Resource = string;

@@ -1,0 +1,52 @@
+// Matches a NodeSelector against a node. Pods and PersistentVolumes both use it for node affinity.
+import type { NodeSelector, NodeSelectorRequirement, NodeSelectorTerm } from './affinity.ts';
+
+interface Located {
+  readonly name: string;
+  readonly labels: Readonly<Record<string, string>>;
+}
+
+/** True when one of the selector's terms holds for the node. */
+export function isSelectedBy({ nodeSelectorTerms }: NodeSelector, node: Located): boolean {
+  return nodeSelectorTerms.some((term) => matchesTerm(term, node));
+}
+
+/** A term that asks for nothing matches no node. */
+export function matchesTerm(
+  { matchExpressions = [], matchFields = [] }: NodeSelectorTerm,
+  node: Located,
+): boolean {
+  if (matchExpressions.length + matchFields.length === 0) return false;
+  const fields = { 'metadata.name': node.name };
+  return (
+    matchExpressions.every((requirement) => holds(requirement, node.labels)) &&
+    matchFields.every((requirement) => holds(requirement, fields))
+  );
+}
+
+const INTEGER = /^[+-]?\d{1,19}$/;
+
+function holds(
+  { key, operator, values = [] }: NodeSelectorRequirement,
+  labels: Readonly<Record<string, string>>,
+): boolean {
+  const value = Object.hasOwn(labels, key) ? labels[key] : undefined;
+  switch (operator) {
+    case 'In':
+      return value !== undefined && values.includes(value);
+    case 'NotIn':
+      return value === undefined || !values.includes(value);
+    case 'Exists':
+      return value !== undefined;
+    case 'DoesNotExist':
+      return value === undefined;
+    case 'Gt':
+    case 'Lt': {
+      const [bound = ''] = values;
+      if (value === undefined || !INTEGER.test(value) || !INTEGER.test(bound)) return false;
+      return operator === 'Gt' ? BigInt(value) > BigInt(bound) : BigInt(value) < BigInt(bound);
+    }
+    default:
+      return false;
+  }
+}

@@ -1,0 +1,10 @@
+// One row of the generated subject reference.
+import type * as t from 'io-ts';
+
+export interface MessageRow {
+  readonly subject: string;
+  readonly from: string;
+  readonly about: string;
+  readonly body?: t.Any | string;
+  readonly answer?: t.Any | string;
+}

@@ -1,0 +1,40 @@
+// Which machine holds a node name: the agent's request for it, and the part of the Node's record that stores the grant.
+import * as t from 'io-ts';
+import { meta } from '../meta.ts';
+
+/** A machine asks to be this node. */
+export const NodeClaim = t.intersection(
+  [
+    t.type({
+      type: t.literal('node.claim'),
+      machine: meta(t.string, 'Unique ID of the machine.'),
+      boot: meta(t.string, 'Boot ID; changes at each boot.'),
+    }),
+    t.partial({ address: meta(t.string, 'Human-readable text.') }),
+  ],
+  'NodeClaim',
+);
+export type NodeClaim = t.TypeOf<typeof NodeClaim>;
+
+/** Answer to a claim. All that a granted machine says carries the epoch in the header `Troupe-Epoch`. */
+export const NodeClaimAnswer = t.intersection(
+  [t.type({ granted: t.boolean }), t.partial({ epoch: t.number, holder: meta(t.string, 'Its address.') })],
+  'NodeClaimAnswer',
+);
+export type NodeClaimAnswer = t.TypeOf<typeof NodeClaimAnswer>;
+
+/** A machine, and its boot: one that has booted anew runs nothing of what ran before. */
+export interface Holder {
+  readonly machine: string;
+  readonly boot: string;
+  readonly address?: string;
+}
+
+export interface Held {
+  readonly holder?: Holder;
+  readonly epoch?: number;
+  /** Epoch milliseconds of the grant. */
+  readonly heldAt?: number;
+  /** Another machine asks for the name: the silence of its holder is noticed sooner. */
+  readonly contested?: Holder & { readonly at: number };
+}
