@@ -22,7 +22,7 @@ export interface PodContext {
   readonly unplaced?: string;
   /** What nodes said that seemed to have room. */
   readonly asked?: Readonly<Record<string, readonly string[]>>;
-  /** Kinds of change that may help it, see `placement/helps.ts`. */
+  /** Kinds of change that may help it, see `scheduling/helps.ts`. */
   readonly helpedBy?: readonly string[];
   /** The node on which room is made for it, and who has to leave there. */
   readonly nominated?: string;

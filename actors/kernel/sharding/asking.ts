@@ -1,7 +1,7 @@
 // Which way a question to an actor takes: over the bus, also to one of this host, so that nothing works only locally.
 // Two questions go straight into a mailbox here. One of the door has crossed the bus once already, as bytes
-// (docs/decisions/0001-local-request-delivery.md). One between actors whose shards are both handed over would find nobody: no
-// host listens for them then, and what is under way for the one may need the other to come to its end.
+// (docs/decisions/0001-local-request-delivery.md). One between actors whose shards are both handed over would find
+// nobody: no host listens for them then, and what is under way for the one may need the other to come to its end.
 import type { AnyEventObject } from 'xstate';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';

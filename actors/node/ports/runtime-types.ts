@@ -1,5 +1,5 @@
 // The shapes a container runtime takes and gives: sandboxes, containers, images, usage. Data only; what can be done
-// with them says `port.ts`. Source: the CRI v1 API of Kubernetes, in our own words.
+// with them says `runtime.ts`. Source: the CRI v1 API of Kubernetes, in our own words.
 
 export type Labels = Readonly<Record<string, string>>;
 
