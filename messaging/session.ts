@@ -12,6 +12,8 @@ export interface Stamp {
   readonly since: number;
   /** Another copy may still be on its way, or may have been applied. */
   readonly isRetry: boolean;
+  /** The request's ID is also a key of the caller's own, for copies from other sessions. */
+  readonly hasKey?: boolean;
 }
 
 /**
@@ -27,7 +29,7 @@ export interface Ticket {
   end(): void;
 }
 
-const STAMP = /^([\w-]{1,32}) (\d{1,15}) (\d{1,15}) (\d{1,15})( retry)?$/;
+const STAMP = /^([\w-]{1,32}) (\d{1,15}) (\d{1,15}) (\d{1,15})( retry)?( key)?$/;
 
 export class Session {
   /** The newest revision that this sender has seen. */
@@ -60,13 +62,13 @@ function lowest(numbers: ReadonlySet<number> | undefined): number {
   return numbers?.values().next().value ?? Number.POSITIVE_INFINITY;
 }
 
-export function stampHeader({ session, sequence, floor, since, isRetry }: Stamp): string {
-  return `${session} ${sequence} ${floor} ${since}${isRetry ? ' retry' : ''}`;
+export function stampHeader({ session, sequence, floor, since, isRetry, hasKey }: Stamp): string {
+  return `${session} ${sequence} ${floor} ${since}${isRetry ? ' retry' : ''}${hasKey ? ' key' : ''}`;
 }
 
 /** Errors: `BAD_REQUEST`. */
 export function parseStamp(text: string): Stamp {
-  const [, session, sequence, floor, since, retry] = STAMP.exec(text) ?? [];
+  const [, session, sequence, floor, since, retry, key] = STAMP.exec(text) ?? [];
   if (session === undefined || Number(floor) > Number(sequence)) {
     throw new TroupeError('BAD_REQUEST', 'header Troupe-Session must be "SESSION SEQUENCE FLOOR REVISION"');
   }
@@ -76,10 +78,11 @@ export function parseStamp(text: string): Stamp {
     floor: Number(floor),
     since: Number(since),
     isRetry: !!retry,
+    hasKey: !!key,
   };
 }
 
 /** True if the request can have other copies, so that even a refusal must be stored to be final. */
 export function hasCopies(identity: Identity | undefined): boolean {
-  return typeof identity === 'object' ? identity.isRetry : identity === 'key';
+  return typeof identity === 'object' ? identity.isRetry || identity.hasKey === true : identity === 'key';
 }

@@ -91,8 +91,8 @@ export async function ask(requester: Requester, request: ApiRequest): Promise<Ap
     });
   }
   const name = id.name || ((body as Partial<KubeObject> | undefined)?.metadata?.name ?? '');
-  const ticket = requestId === undefined ? session.begin(name, headers[HEADER.id]!) : undefined;
-  const copies = new WriteCopies(session, ticket);
+  // A key expires by its host's clock, so a write that has one is numbered too.
+  const copies = new WriteCopies(session, session.begin(name, given[HEADER.id]!), requestId !== undefined);
   const send: Send = (timeoutMs) => copies.send(bus, subject, data, patient(headers, timeoutMs), timeoutMs);
   try {
     return await repeat(requester, request, send, copies);

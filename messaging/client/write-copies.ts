@@ -18,15 +18,17 @@ export class WriteCopies {
   /** Set when more copies cannot lead to a definite outcome. */
   isUnresolvable = false;
   private readonly session: Session;
-  /** Undefined if the caller's own ID identifies the write. */
-  private readonly ticket: Ticket | undefined;
+  private readonly ticket: Ticket;
+  /** The caller gave the write its ID, so even a first copy has its outcome stored. */
+  private readonly hasKey: boolean;
   private since: number;
   /** Copies that have been applied, or may yet be. */
   private open = 0;
 
-  constructor(session: Session, ticket: Ticket | undefined) {
+  constructor(session: Session, ticket: Ticket, hasKey: boolean) {
     this.session = session;
     this.ticket = ticket;
+    this.hasKey = hasKey;
     this.since = session.revision;
   }
 
@@ -39,7 +41,9 @@ export class WriteCopies {
     timeoutMs: number,
   ): Promise<Message> {
     const isRetry = this.open > 0;
-    const stamp = this.ticket && { [HEADER.session]: stampHeader(this.ticket.stamp(this.since, isRetry)) };
+    const stamp = {
+      [HEADER.session]: stampHeader({ ...this.ticket.stamp(this.since, isRetry), hasKey: this.hasKey }),
+    };
     this.open += 1;
     let reply: Message;
     try {
@@ -51,7 +55,7 @@ export class WriteCopies {
     const error = errorIn(reply);
     if (error) return this.judge(reply, error, isRetry);
     // A first copy that changed nothing is not stored, so a second one could still change the object.
-    const isStored = isRetry || !this.ticket || (reply.headers[HEADER.result] ?? 'unchanged') !== 'unchanged';
+    const isStored = isRetry || this.hasKey || (reply.headers[HEADER.result] ?? 'unchanged') !== 'unchanged';
     if (isStored || this.open === 1) return reply;
     this.open -= 1;
     throw new TroupeError('TIMEOUT', `${subject}: a copy of the request has not been answered`);
@@ -67,7 +71,7 @@ export class WriteCopies {
   }
 
   end(): void {
-    this.ticket?.end();
+    this.ticket.end();
   }
 
   private judge(reply: Message, error: TroupeError, isRetry: boolean): Message {
@@ -81,7 +85,7 @@ export class WriteCopies {
       return reply;
     }
     const isVerdict = isRefusal(error) || revision !== undefined || hasCode(error, 'NO_HOST');
-    if (isVerdict && (isRetry || !this.ticket)) this.isUnresolvable = true;
+    if (isVerdict && (isRetry || this.hasKey)) this.isUnresolvable = true;
     throw isVerdict ? unknownOutcome(error) : error;
   }
 }

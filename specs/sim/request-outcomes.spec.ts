@@ -42,6 +42,24 @@ test('200 callers get one outcome each while hosts stall and crash and messages 
   expect(steps.filter(({ hits }) => hits === 0)).toEqual([]);
 });
 
+test('a write with a request ID is applied once when host clocks jump beyond the lifetime of the ID', async () => {
+  const { explanation } = await run([], {
+    ...SMALL,
+    faults: [
+      { type: 'message-loss', percent: 20, subject: '_INBOX.>', duration: '10s' },
+      ...['2s', '4s', '6s'].map((at) => ({
+        type: 'clock-skew',
+        target: { kind: 'Host' },
+        count: 'all',
+        offset: '10m',
+        at,
+        duration: '4s',
+      })),
+    ],
+  });
+  expect(explanation).toEqual([]);
+});
+
 test('a scenario can have the invariant only once', () => {
   const invariants = [...SMALL.invariants, ...SMALL.invariants];
   expect(() => run([], { invariants })).toThrow(

@@ -65,9 +65,10 @@ export function requestEntry(
 ): CurrentRequest {
   if (identity === undefined) return {};
   const until = nowMs + windowMs;
-  if (typeof identity === 'string')
-    return { key: digestOf(id), until: Math.ceil(until / KEY_PERIOD_MS) * KEY_PERIOD_MS };
-  return { stamp: [identity.session, identity.sequence, identity.floor], until };
+  const keyed = () => ({ key: digestOf(id), until: Math.ceil(until / KEY_PERIOD_MS) * KEY_PERIOD_MS });
+  if (typeof identity === 'string') return keyed();
+  const stamp = [identity.session, identity.sequence, identity.floor] as const;
+  return identity.hasKey ? { stamp, ...keyed() } : { stamp, until };
 }
 
 /** The table of the version at `revision`, with that version's own request entered. */
@@ -75,11 +76,10 @@ export function committed(stored: Outcomes | undefined, revision: number): Outco
   // A restored backup has new, lower revisions.
   const isRestored = (stored?.forgotten ?? 0) > revision;
   if (!stored?.current && !isRestored) return stored;
-  const { current: { stamp, key, until = 0, refusal } = {}, sessions, keys } = stored!;
+  const { current: { stamp, key, until = 0, refusal } = {}, sessions, keys: former } = stored!;
   const forgotten = isRestored ? revision : stored!.forgotten;
   const value = refusal ? -revision : revision;
-  if (key)
-    return { sessions, keys: { ...keys, [until]: `${keys?.[until] ?? ''} ${key}:${value}` }, forgotten };
+  const keys = key ? { ...former, [until]: `${former?.[until] ?? ''} ${key}:${value}` } : former;
   if (!stamp) return sessions || keys || forgotten ? { sessions, keys, forgotten } : undefined;
   const [session, sequence] = stamp;
   const before = sessionIn(stored, session);
@@ -121,8 +121,9 @@ export function outcomeOf(
   identity: Identity,
   { id, key, nowMs }: { readonly id: string; readonly key: string; readonly nowMs: number },
 ): Outcome | undefined {
-  const value =
-    typeof identity === 'string' ? findKey(table, id, key, nowMs) : findStamp(table, identity, key);
+  const stamp = typeof identity === 'string' ? undefined : identity;
+  const byKey = !stamp || stamp.hasKey ? findKey(table, id, key, nowMs) : undefined;
+  const value = byKey ?? (stamp && findStamp(table, stamp, key));
   return value === undefined ? undefined : { revision: Math.abs(value), isRefusal: value < 0 };
 }
 
