@@ -166,10 +166,10 @@ export function specFolders(files) {
   const specs = files.filter((path) => path.endsWith('.spec.ts')).map((path) => path.split('/'));
   const names = [...new Set(specs.filter((parts) => parts.length > 2).map((parts) => parts[1]))].sort();
   return {
-    node: names.filter((name) => !['system', 'alone', 'kernel'].includes(name)),
+    node: names.filter((name) => !['system', 'exclusive', 'kernel'].includes(name)),
     conformance: names.filter((name) => name === 'conformance'),
     system: names.filter((name) => name === 'system'),
-    alone: names.filter((name) => name === 'alone'),
+    exclusive: names.filter((name) => name === 'exclusive'),
     emulated: names.filter((name) => name === 'kernel'),
   };
 }

@@ -1,6 +1,7 @@
 // Runs the two test suites. Each ends with the line `N passed, N failed`.
 // - `npm test`: types, lint and the specs that need only Node, including the memory side of specs/conformance.
-// - `npm run test:system`: the real side of specs/conformance, then specs/system two files at a time, then specs/alone
+// - `npm run test:system`: the real side of specs/conformance, then specs/system two files at a time,
+//   then specs/exclusive
 //   one file at a time. specs/kernel runs in an emulated machine meanwhile.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -39,7 +40,7 @@ export async function runSystemSuite(root, args) {
   if (process.getuid?.() !== 0) say('not root: most system specs need root and will fail');
   const why = await ensureNewerPrograms(root);
   const checks = why === undefined ? [] : [{ ...part('programs for specs of clusters', false), why }];
-  const { conformance, system, alone, emulated } = specFolders(filesUnder(root, 'specs'));
+  const { conformance, system, exclusive, emulated } = specFolders(filesUnder(root, 'specs'));
   const runs = [];
   const runFolders = async (folders, workers) => {
     // jest refuses --maxWorkers together with the user's --runInBand.
@@ -48,7 +49,7 @@ export async function runSystemSuite(root, args) {
   };
   const clusters = async () => {
     await runFolders(system, CLUSTERS_AT_A_TIME);
-    await runFolders(alone, 1);
+    await runFolders(exclusive, 1);
   };
   const kernel = async () => {
     if (emulated.length > 0) runs.push(await emulatedSpecs(root, args, endsAt));

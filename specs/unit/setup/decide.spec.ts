@@ -172,7 +172,7 @@ describe('a test run', () => {
       'specs/unit/a/b.spec.ts',
       'specs/system/c.spec.ts',
       'specs/sim/d.spec.ts',
-      'specs/alone/f.spec.ts',
+      'specs/exclusive/f.spec.ts',
       'specs/kernel/g.spec.ts',
       'specs/conformance/h.spec.ts',
       'specs/support/e.ts',
@@ -181,7 +181,7 @@ describe('a test run', () => {
       conformance: ['conformance'],
       node: ['conformance', 'sim', 'unit'],
       system: ['system'],
-      alone: ['alone'],
+      exclusive: ['exclusive'],
       emulated: ['kernel'],
     });
   });

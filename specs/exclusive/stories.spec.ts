@@ -2,7 +2,7 @@
 // and misled, one story after another, while users make pods and delete them. After each all settles: no pod without its
 // container, no container without its pod, no address used twice, and nothing that was acknowledged is lost.
 // nats-servers are struck from 2.11 on, which `npm test` brings: what older ones have acknowledged can be lost.
-// `STORIES=all npx jest specs/alone/stories` strikes each machine and each process in each way: half an hour.
+// `STORIES=all npx jest specs/exclusive/stories` strikes each machine and each process in each way: half an hour.
 import { execFileSync } from 'node:child_process';
 import { type Client, clientOf } from '../../messaging/client/index.ts';
 import { compareVersions } from '../../messaging/nats/index.ts';
