@@ -1,7 +1,15 @@
 // Injects faults into an embedded cluster. The in-memory network has hooks only while a fault is active.
 import type { MemoryNetwork, MessageFate, NetworkFaults } from '../messaging/memory/index.ts';
 import { covers } from '../messaging/memory/subject-tree.ts';
-import { atLeast, fields, must, oneOf, refuse, text } from './option-rules.ts';
+import {
+  atLeast,
+  checkArgument,
+  fields,
+  oneOf,
+  percent as percentRule,
+  refuse,
+  text,
+} from '../schemas/options.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
 /** A watch of the store cannot lose entries, so an inbound partition delays each one instead. */
@@ -48,11 +56,6 @@ interface NetworkFault {
   hits: number;
 }
 
-const percentRule = must(
-  'a number greater than 0 and at most 100',
-  (value) => typeof value === 'number' && value > 0 && value <= 100,
-);
-
 /**
  * Errors: `BAD_REQUEST` for an unknown member or option, and for network faults unless `nats` is `memory`.
  *
@@ -73,7 +76,7 @@ export class ClusterFaults {
   /** Disconnects a node or host from NATS. `in` drops only what it receives, and `out` only what it sends. */
   async partition(name: string, options: { direction?: 'both' | 'in' | 'out' } = {}): Promise<ActiveFault> {
     this.#member('partition', name);
-    fields({ direction: oneOf('both', 'in', 'out') })(options, 'faults.partition');
+    checkArgument(fields({ direction: oneOf('both', 'in', 'out') }), options, 'faults.partition');
     const { direction = 'both' } = options;
     if (direction === 'both') return this.#inject({ connected: (client) => client !== name }, 1);
     const isIn = direction === 'in';
@@ -105,13 +108,13 @@ export class ClusterFaults {
 
   /** With a `percent` below 100, this also reorders messages. */
   async delayMessages(delayMs: number, options: MessageFaultOptions = {}): Promise<ActiveFault> {
-    atLeast(1)(delayMs, 'faults.delayMessages.delayMs');
+    checkArgument(atLeast(1), delayMs, 'faults.delayMessages.delayMs');
     return this.#onMessages('delayMessages', options, { delayMs });
   }
 
   /** Writes are stored, but their acknowledgements are lost. */
   async loseWriteAcks(options: { percent?: number } = {}): Promise<ActiveFault> {
-    fields({ percent: percentRule })(options, 'faults.loseWriteAcks');
+    checkArgument(fields({ percent: percentRule }), options, 'faults.loseWriteAcks');
     const isDrawn = this.#chance(options.percent);
     return this.#inject({ onWrite: () => (isDrawn() ? 'loseReply' : undefined) });
   }
@@ -153,7 +156,7 @@ export class ClusterFaults {
   }
 
   #onMessages(method: string, options: MessageFaultOptions, fate: MessageFate): ActiveFault {
-    fields({ subject: text, percent: percentRule })(options, `faults.${method}`);
+    checkArgument(fields({ subject: text, percent: percentRule }), options, `faults.${method}`);
     const pattern = options.subject ? `troupe.${this.#ports.cluster}.${options.subject}` : '>';
     const isDrawn = this.#chance(options.percent);
     return this.#inject({

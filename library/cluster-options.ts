@@ -13,13 +13,11 @@ import { poolConfig } from '../actors/service/load-balancer/config.ts';
 import { rangesToSettle, type ServiceRanges } from '../actors/service/settled.ts';
 import { ManualClock } from '../messaging/memory/index.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
-import type { Logger } from './logger.ts';
-import type { NatsTarget } from './nats-target.ts';
 import {
   atLeast,
+  checkArgument,
   fields,
   integer,
-  isRecord,
   mapOf,
   must,
   ofType,
@@ -28,7 +26,10 @@ import {
   refuse,
   text,
   withMethods,
-} from './option-rules.ts';
+} from '../schemas/options.ts';
+import { isPlainObject } from '../schemas/shape.ts';
+import type { Logger } from './logger.ts';
+import type { NatsTarget } from './nats-target.ts';
 
 export interface ClusterOptions {
   /** Name of the cluster. Default `dev`. */
@@ -102,7 +103,7 @@ const IMAGE = fields<SimulatedImage>({
   pullMs: atLeast(0),
   pullError: ofType('string', 'function'),
   password: ofType('string'),
-  run: (value, path) => typeof value === 'function' || RUN(value, path),
+  run: (value, path, findings) => typeof value === 'function' || RUN(value, path, findings),
 });
 
 const RULES: Record<keyof ClusterOptions, Rule> = {
@@ -119,7 +120,7 @@ const RULES: Record<keyof ClusterOptions, Rule> = {
   seed: must('a number or a string', (seed) => typeof seed === 'string' || Number.isFinite(seed)),
   nats: must(
     '"memory", "embedded" or an object such as { servers }',
-    (nats) => nats === 'memory' || nats === 'embedded' || isRecord(nats),
+    (nats) => nats === 'memory' || nats === 'embedded' || isPlainObject(nats),
   ),
   directory: text,
   images: mapOf(
@@ -128,7 +129,7 @@ const RULES: Record<keyof ClusterOptions, Rule> = {
   ),
   definitions: must(
     'an array of results of defineKind',
-    (all) => Array.isArray(all) && all.every((one) => isRecord(one?.kind)),
+    (all) => Array.isArray(all) && all.every((one) => isPlainObject(one?.kind)),
   ),
   services: fields<ServiceRanges>({ network: text, nodePorts: text, podNetwork: text }),
   loadBalancerPool: ofType('string'),
@@ -149,7 +150,7 @@ const RULES: Record<keyof ClusterOptions, Rule> = {
 
 /** Errors: `BAD_REQUEST`, which names the option. */
 export function checkClusterOptions(options: ClusterOptions): void {
-  fields(RULES)(options, 'options');
+  checkArgument(fields(RULES), options, 'options');
   rangesToSettle(options.services);
   if (options.loadBalancerPool !== undefined) poolConfig(options.loadBalancerPool);
   const { time, clock, seed, nats = 'memory', nodes = 1 } = options;

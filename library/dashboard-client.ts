@@ -3,7 +3,7 @@ import type { DashboardOptions } from '../dashboard/server/cluster-source.ts';
 import type { Dashboard } from '../dashboard/server/server.ts';
 import { Client } from '../messaging/client/index.ts';
 import { TroupeError } from '../schemas/errors.ts';
-import { fields, must, text } from './option-rules.ts';
+import { checkArgument, fields, must, text } from '../schemas/options.ts';
 
 export type { Dashboard, DashboardOptions };
 
@@ -26,7 +26,7 @@ export class DashboardClient extends Client {
    * const { url } = await cluster.dashboard();
    */
   async dashboard(options: DashboardOptions = {}): Promise<Dashboard> {
-    OPTIONS(options, 'options');
+    checkArgument(OPTIONS, options, 'options');
     const { signal } = this.door.requester;
     const { openDashboard } = await import('../dashboard/server/cluster-source.ts');
     const dashboard = signal.aborted ? undefined : await openDashboard(await this.dashboardReader(), options);

@@ -5,8 +5,8 @@ import type { ManualClock } from '../messaging/memory/index.ts';
 import type { Bus, Clock, Timer } from '../messaging/ports.ts';
 import { systemClock } from '../messaging/system/index.ts';
 import { settled } from '../messaging/system/settled.ts';
+import { refuse } from '../schemas/options.ts';
 import { parseDuration } from '../schemas/time.ts';
-import { refuse } from './option-rules.ts';
 
 /** The step in which virtual time follows real time. */
 const TICK_MS = 10;

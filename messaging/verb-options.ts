@@ -2,6 +2,8 @@
 // or refused: a misspelt `dryRun` must not delete anything.
 
 import { TroupeError } from '../schemas/errors.ts';
+import { Findings } from '../schemas/findings.ts';
+import { fields, must, ofType, type Rule, refuse } from '../schemas/options.ts';
 import { parsePoint } from './history.ts';
 
 export type Options = Readonly<Record<string, unknown>>;
@@ -52,41 +54,58 @@ export const STREAM_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   portforward: ['port'],
 };
 
-type Rule = readonly [expected: string, accepts: (value: unknown) => boolean];
-
-const TEXT: Rule = ['a string', (value) => typeof value === 'string'];
-const FLAG: Rule = ['true or false', (value) => typeof value === 'boolean'];
-const WHOLE: Rule = [
+const TEXT = ofType('string');
+const FLAG = must('true or false', (value) => typeof value === 'boolean');
+const WHOLE = must(
   'a whole number',
   (value) => typeof value !== 'object' && /^\d{0,16}$/.test(String(value)),
-];
-const POINT: Rule = ['a revision or an RFC 3339 time', (value) => parsePoint(value) !== undefined];
-const oneOf = (...words: string[]): Rule => [
-  `one of "${words.join('", "')}"`,
-  (value) => value === '' || words.includes(value as string),
-];
+);
+const POINT = must('a revision or an RFC 3339 time', (value) => parsePoint(value) !== undefined);
+const UNCHECKED: Rule = (value) => value;
+/** An empty string selects the default, as in a Kubernetes query. */
+const emptyOr = (...words: string[]): Rule =>
+  must(`one of "${words.join('", "')}"`, (value) => value === '' || words.includes(value as string));
 
 /** Options that are missing here are checked by the verb that uses them. */
 const RULES: Readonly<Record<string, Rule>> = {
-  fieldValidation: oneOf('Strict', 'Warn', 'Ignore'),
+  fieldValidation: emptyOr('Strict', 'Warn', 'Ignore'),
   fieldManager: TEXT,
-  patchType: oneOf('merge', 'json', 'strategic'),
+  patchType: emptyOr('merge', 'json', 'strategic'),
   serverSide: FLAG,
   force: FLAG,
   labelSelector: TEXT,
   fieldSelector: TEXT,
   resourceVersion: WHOLE,
-  resourceVersionMatch: oneOf('NotOlderThan', 'Exact'),
+  resourceVersionMatch: emptyOr('NotOlderThan', 'Exact'),
   asOf: POINT,
   since: POINT,
   limit: WHOLE,
   continue: TEXT,
   sendInitialEvents: FLAG,
-  allowWatchBookmarks: ['true: bookmarks are the keep-alive of a watch', (value) => value === true],
+  allowWatchBookmarks: must('true: bookmarks are the keep-alive of a watch', (value) => value === true),
   timeoutSeconds: WHOLE,
   orphanDependents: FLAG,
   uid: TEXT,
 };
+
+/** Throws at the first finding. Values are quoted, as in the errors of the Kubernetes API. */
+class VerbFindings extends Findings {
+  readonly #verb: string;
+
+  constructor(verb: string) {
+    super();
+    this.#verb = verb;
+  }
+
+  override invalid(name: string, value: unknown, detail: string): void {
+    refuse(name, `Invalid value: ${quoted(value)}: ${detail}`);
+  }
+
+  override unsupportedField(_path: string, name: string, known: readonly string[]): void {
+    const supported = known.length > 0 ? `supported options: ${known.join(', ')}` : 'it takes none here';
+    refuse(this.#verb, `unknown option ${quoted(name)}; ${supported}`);
+  }
+}
 
 /** Returns the options that are set; null and undefined count as unset. Errors: `BAD_REQUEST`. */
 export function checkedOptions(what: string, given: unknown, known: readonly string[] = []): Options {
@@ -95,17 +114,11 @@ export function checkedOptions(what: string, given: unknown, known: readonly str
     throw new TroupeError('BAD_REQUEST', `${what}: the options must be an object`);
   }
   const set = Object.entries(given).filter(([, value]) => value !== undefined && value !== null);
-  for (const [name, value] of set) {
-    if (!known.includes(name)) {
-      const supported = known.length > 0 ? `supported options: ${known.join(', ')}` : 'it takes none here';
-      throw new TroupeError('BAD_REQUEST', `${what}: unknown option ${quoted(name)}; ${supported}`);
-    }
-    const rule = RULES[name];
-    if (rule && !rule[1](value)) {
-      throw new TroupeError('BAD_REQUEST', `${name}: Invalid value: ${quoted(value)}: must be ${rule[0]}`);
-    }
-  }
-  return Object.fromEntries(set);
+  const options = Object.fromEntries(set);
+  if (set.length === 0) return options;
+  const rules = known.map((name) => [name, Object.hasOwn(RULES, name) ? RULES[name] : UNCHECKED]);
+  fields(Object.fromEntries(rules))(options, '', new VerbFindings(what));
+  return options;
 }
 
 /** True when nothing may change. Errors: `BAD_REQUEST` for an unknown value, which may have meant that. */
@@ -128,10 +141,10 @@ export function isMutation(
   options: { readonly dryRun?: unknown } = {},
 ): boolean {
   if (!MUTATIONS.has(verb)) return false;
-  const fields = (body ?? {}) as { dryRun?: unknown; deleteOptions?: { dryRun?: unknown } };
-  if (verb === 'scale' && Object.keys(fields).length === 0) return false;
+  const inRequest = (body ?? {}) as { dryRun?: unknown; deleteOptions?: { dryRun?: unknown } };
+  if (verb === 'scale' && Object.keys(inRequest).length === 0) return false;
   const inBody =
-    verb === 'delete' ? fields.dryRun : verb === 'evict' ? fields.deleteOptions?.dryRun : undefined;
+    verb === 'delete' ? inRequest.dryRun : verb === 'evict' ? inRequest.deleteOptions?.dryRun : undefined;
   return !asksDryRun(options) && !asksDryRun({ dryRun: inBody });
 }
 
@@ -145,9 +158,9 @@ export function asksDryRun(options: { readonly dryRun?: unknown } | undefined): 
 export function deleteOptionsOf(body: unknown, header: Options = {}): Options & { readonly dryRun: boolean } {
   // A client may send the manifest of the object instead, whose fields are not options.
   const { kind, metadata } = (body ?? {}) as Options;
-  const fields =
+  const ignored =
     kind && kind !== 'DeleteOptions' && metadata ? Object.keys(body as object) : ['apiVersion', 'kind'];
-  const inBody = checkedOptions('DeleteOptions', body, [...DELETE_OPTIONS, ...fields]);
+  const inBody = checkedOptions('DeleteOptions', body, [...DELETE_OPTIONS, ...ignored]);
   const dryRun = [inBody, header].map(isDryRun).includes(true);
   const { orphanDependents, ...options } = joinOptions({ ...inBody, dryRun }, { ...header, dryRun });
   const preconditions = checkedOptions('preconditions', options.preconditions, ['uid', 'resourceVersion']);

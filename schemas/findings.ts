@@ -94,6 +94,11 @@ export class Findings {
     this.add('FieldValueTooMany', field, `Too many: ${actual}: must have at most ${max} items`);
   }
 
+  /** An unknown field where that is an error. `path` leads to the object that has it. */
+  unsupportedField(path: string, name: string, supported: readonly string[]): void {
+    this.forbidden(child(path, name), `unknown field; supported fields: ${supported.join(', ')}`);
+  }
+
   unknownField(field: string): void {
     if (this.unknown.length < MAX_LISTED) this.unknown.push(field);
   }

@@ -1,7 +1,7 @@
 // Invariants that users write in TypeScript.
 import { stripVTControlCharacters } from 'node:util';
-import { fields, must, ofType, refuse, text } from '../../library/option-rules.ts';
 import { hasCode } from '../../schemas/errors.ts';
+import { checkArgument, fields, must, ofType, refuse, text } from '../../schemas/options.ts';
 import { parseDuration } from '../../schemas/time.ts';
 import type { Check } from './check.ts';
 import type { ClusterState } from './state.ts';
@@ -35,7 +35,7 @@ const duration = must(
  * always('two replicas serve', (cluster) => cluster.readyPods({ selector: 'app=shop' }).length >= 2);
  */
 export function always(name: string, condition: Condition, options: { maxGap?: Duration } = {}): Invariant {
-  fields({ maxGap: duration })(options, 'always: options');
+  checkArgument(fields({ maxGap: duration }), options, 'always: options');
   return invariantOf('always', name, condition, toMs(options.maxGap ?? 0));
 }
 
@@ -45,7 +45,7 @@ export function eventually(
   condition: Condition,
   options: { within?: Duration } = {},
 ): Invariant {
-  fields({ within: duration })(options, 'eventually: options');
+  checkArgument(fields({ within: duration }), options, 'eventually: options');
   return invariantOf('eventually', name, condition, toMs(options.within ?? '10m'));
 }
 
@@ -54,8 +54,8 @@ export function isInvariant(value: unknown): value is Invariant {
 }
 
 function invariantOf(mode: Check['mode'], name: string, condition: Condition, limitMs: number): Invariant {
-  text(name, `${mode}: name`);
-  ofType('function')(condition, `${mode}: condition`);
+  checkArgument(text, name, `${mode}: name`);
+  checkArgument(ofType('function'), condition, `${mode}: condition`);
   const problems: Check['problems'] = (state) => {
     const message = failureOf(name, condition, state)?.slice(0, MAX_MESSAGE_LENGTH);
     return message === undefined ? [] : [{ subject: '', message, related: [] }];

@@ -1,6 +1,7 @@
 // Readers for the fields of a scenario file. Each reports into Findings and returns the normalized value.
 import * as E from 'fp-ts/lib/Either.js';
 import { child, type Findings } from '../../schemas/findings.ts';
+import { closedObject, type Fields, required, scalar } from '../../schemas/options.ts';
 import { parseSelector } from '../../schemas/selector.ts';
 import { isPlainObject, type Read } from '../../schemas/shape.ts';
 import { parseDuration } from '../../schemas/time.ts';
@@ -8,41 +9,9 @@ import { parseDuration } from '../../schemas/time.ts';
 const MAX_DURATION_MS = 7 * 24 * 3_600_000;
 const MAX_ITEMS = 1_000;
 
-export interface Field {
-  readonly read: Read<unknown>;
-  readonly isRequired?: boolean;
-  /** Read in place of an absent value. */
-  readonly fallback?: unknown;
-}
-
-/** By the name in the parsed scenario. The file omits the suffix `Ms`. */
-export type Fields = Readonly<Record<string, Field>>;
-
-export const optional = (read: Read<unknown>, fallback?: unknown): Field => ({ read, fallback });
-export const required = (read: Read<unknown>): Field => ({ read, isRequired: true });
-
-const nameInFile = (key: string): string => key.replace(/Ms$/, '');
-
-/** An object with exactly these fields. */
+/** An object with exactly these fields, by their names in the parsed scenario. The file omits the suffix `Ms`. */
 export function record<T>(fields: Fields): Read<T> {
-  const names = Object.keys(fields).map(nameInFile);
-  return (value, path, findings) => {
-    const result: Record<string, unknown> = {};
-    if (!isPlainObject(value)) {
-      findings.wrongType(path, value, 'must be an object');
-      return result as T;
-    }
-    for (const name of Object.keys(value).filter((key) => !names.includes(key))) {
-      findings.forbidden(child(path, name), `unknown field; supported fields: ${names.join(', ')}`);
-    }
-    for (const [key, { read, isRequired, fallback }] of Object.entries(fields)) {
-      const name = nameInFile(key);
-      const given = value[name] ?? fallback;
-      if (given !== undefined) result[key] = read(given, child(path, name), findings);
-      else if (isRequired) findings.required(child(path, name));
-    }
-    return result as T;
-  };
+  return closedObject(fields, (key) => key.replace(/Ms$/, ''));
 }
 
 /** An object whose `type` selects its other fields. Its path becomes its `id`. */
@@ -70,37 +39,11 @@ export function listOf<T>(item: Read<T>, minItems = 0): Read<T[]> {
   };
 }
 
-/** A value that `parse` accepts by returning something. */
-export function scalar<T>(expected: string, parse: (value: unknown) => T | undefined): Read<T> {
-  return (value, path, findings) => {
-    const parsed = parse(value);
-    if (parsed === undefined) findings.invalid(path, value, `must be ${expected}`);
-    return parsed as T;
-  };
-}
-
 export function matching(expected: string, pattern: RegExp): Read<string> {
   return scalar(expected, (value) => (typeof value === 'string' && pattern.test(value) ? value : undefined));
 }
 
 export const text = matching('a non-empty string', /\S/);
-
-export function oneOf(...words: string[]): Read<unknown> {
-  return (value, path, findings) => {
-    if (!words.includes(value as string)) findings.unsupported(path, value, words);
-    return value;
-  };
-}
-
-export function integer(min: number, max: number): Read<number> {
-  return scalar(`an integer between ${min} and ${max}`, (value) =>
-    typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max ? value : undefined,
-  );
-}
-
-export const percent = scalar('a number greater than 0 and at most 100', (value) =>
-  typeof value === 'number' && value > 0 && value <= 100 ? value : undefined,
-);
 
 /** A bare number could mean seconds or milliseconds, so only zero may omit the unit. */
 function milliseconds(value: unknown): number | undefined {

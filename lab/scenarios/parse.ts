@@ -3,22 +3,16 @@ import { TroupeError } from '../../schemas/errors.ts';
 import { causesText, Findings } from '../../schemas/findings.ts';
 import { locate, type Manifest, parseManifests } from '../../schemas/manifest.ts';
 import { subdomainErrors } from '../../schemas/names.ts';
+import { type Fields, integer, oneOf, optional, percent, required, scalar } from '../../schemas/options.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { anyText, quantity } from '../../schemas/scalars.ts';
 import { isPlainObject, map, type Read } from '../../schemas/shape.ts';
 import { DEFAULT_INVARIANTS, DEFAULT_SPEC } from './defaults.ts';
 import {
   duration,
-  type Fields,
-  integer,
   listOf,
-  oneOf,
-  optional,
-  percent,
   positiveDuration,
   record,
-  required,
-  scalar,
   selector,
   serviceName,
   text,

@@ -1,22 +1,16 @@
 // The fields of each type of step in a scenario file: faults, user actions and groups.
 import { child } from '../../schemas/findings.ts';
 import { parseManifests } from '../../schemas/manifest.ts';
+import { type Fields, integer, oneOf, optional, percent, required, scalar } from '../../schemas/options.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { isPlainObject, type Read } from '../../schemas/shape.ts';
 import {
   duration,
-  type Fields,
-  integer,
   listOf,
   matching,
   offset,
-  oneOf,
-  optional,
-  percent,
   positiveDuration,
   record,
-  required,
-  scalar,
   selector,
   text,
   variant,

@@ -1,5 +1,5 @@
 // Repeats runs: to reproduce a failure, to detect nondeterminism, and to shrink a failure to the faults that it needs.
-import { refuse } from '../../library/option-rules.ts';
+import { refuse } from '../../schemas/options.ts';
 import type { ReplayFile, SimResult } from '../engine/result.ts';
 import { isAlike } from '../engine/summary.ts';
 import { execute, runSeed, type SeedOptions } from './run.ts';

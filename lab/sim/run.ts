@@ -1,6 +1,7 @@
 // Runs one seed of a scenario in the simulation.
-import { fields, must, ofType, type Rule, refuse } from '../../library/option-rules.ts';
+
 import type { KubeObject } from '../../schemas/object.ts';
+import { checkArgument, fields, must, ofType, type Rule, refuse } from '../../schemas/options.ts';
 import { explain, formatMs } from '../engine/explanation.ts';
 import type { Divergence, Recording, ReplayFile, Seed, SimResult } from '../engine/result.ts';
 import { runScenario } from '../engine/run.ts';
@@ -49,8 +50,9 @@ export async function execute(
   options: SeedOptions,
   expected?: ReplayFile,
 ): Promise<{ result: SimResult; file: ReplayFile }> {
-  fields(RULES)(options, 'options');
-  for (const name of ['objects', 'scenario', 'seed'] as const) RULES[name](options[name], `options.${name}`);
+  checkArgument(fields(RULES), options, 'options');
+  for (const name of ['objects', 'scenario', 'seed'] as const)
+    checkArgument(RULES[name], options[name], `options.${name}`);
   const { seed, skip = [], record } = options;
   const objects = withoutSecretValues(options.objects);
   const scenario = { ...options.scenario, steps: stepsWithoutSecretValues(options.scenario.steps) };

@@ -1,7 +1,8 @@
 // Runs many seeds of a scenario in this process, for test runners such as Jest and vitest.
-import { fields, must, ofType, type Rule } from '../../library/option-rules.ts';
+
 import type { AnyManifest } from '../../messaging/client/kind-types.ts';
 import { objectsOf } from '../../messaging/client/shapes.ts';
+import { checkArgument, fields, must, ofType, type Rule } from '../../schemas/options.ts';
 import type { Divergence, Seed, SimResult } from '../engine/result.ts';
 import { type FailureGroup, type FaultTotal, faultTotals, groupFailures } from '../engine/summary.ts';
 import { defaultScenario, parseScenario } from '../scenarios/parse.ts';
@@ -53,7 +54,7 @@ const RULES: Record<keyof SimulateOptions, Rule> = {
  * assertPassed(await simulate({ manifests: await readFile('shop.yaml', 'utf8'), scenario, seeds: 20 }));
  */
 export async function simulate(options: SimulateOptions): Promise<Simulation> {
-  fields(RULES)(options, 'options');
+  checkArgument(fields(RULES), options, 'options');
   const { manifests = [], scenario: source, seeds = 10, shrink: shrinks = true, ...code } = options;
   const [objects, scenario] = [objectsOf(manifests), scenarioOf(source)];
   const results: SimResult[] = [];

@@ -2,7 +2,8 @@
 import type { AnyStateNode } from 'xstate';
 import { DEFINITIONS } from '../../actors/host.ts';
 import type { ActorDefinition } from '../../actors/kernel/registry/definition.ts';
-import { fields, isRecord, must, ofType, type Rule } from '../../library/option-rules.ts';
+import { checkArgument, fields, must, ofType, type Rule } from '../../schemas/options.ts';
+import { isPlainObject } from '../../schemas/shape.ts';
 import { invalidField } from '../engine/input-errors.ts';
 import { STATE_ALIASES } from '../engine/targets.ts';
 import { type Invariant, isInvariant } from '../engine/user-invariants.ts';
@@ -21,7 +22,7 @@ export interface UserCode extends RunCode {
 const RUN_RULES: Record<keyof RunCode, Rule> = {
   definitions: must(
     'an array of results of defineKind',
-    (all) => Array.isArray(all) && all.every((one) => isRecord(one?.kind)),
+    (all) => Array.isArray(all) && all.every((one) => isPlainObject(one?.kind)),
   ),
   invariants: must(
     'an array of results of always or eventually',
@@ -38,7 +39,7 @@ export async function codeForRun({
   setup,
 }: UserCode): Promise<Required<RunCode>> {
   const fresh: RunCode = (await setup?.()) ?? {};
-  fields(RUN_RULES)(fresh, 'setup()');
+  checkArgument(fields(RUN_RULES), fresh, 'setup()');
   return {
     definitions: [...definitions, ...(fresh.definitions ?? [])],
     invariants: [...invariants, ...(fresh.invariants ?? [])],
