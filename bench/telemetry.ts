@@ -99,7 +99,7 @@ async function scrapeTime(): Promise<Figure> {
     await cluster.metrics('h1');
     return performance.now() - since;
   };
-  // Loads prom-client.
+  // Warms up.
   await scrape();
   await rollOut(cluster);
   return { name: 'metrics-scrape', value: await scrape(), unit: 'ms', baseline: await scrape() };

@@ -1,7 +1,8 @@
 // Counts and traces the gateway's requests, and routes the paths that serve metrics.
 import { Client } from '../messaging/client/index.ts';
 import { HEADER } from '../messaging/envelope.ts';
-import { METRICS_TYPE, RequestMetrics, render, single } from '../messaging/telemetry/metrics.ts';
+import { render } from '../messaging/telemetry/exposition.ts';
+import { METRICS_TYPE, RequestMetrics, single } from '../messaging/telemetry/metrics.ts';
 import { discoverHosts, scrape } from '../messaging/telemetry/scrape.ts';
 import { isTraceparent, NOT_SAMPLED, type Span, type Tracer } from '../messaging/telemetry/tracer.ts';
 import { TroupeError } from '../schemas/errors.ts';
@@ -63,7 +64,7 @@ export class GatewayTelemetry {
       single('gauge', 'gateway_requests_in_flight', 'Open HTTPS requests, with watches.', this.inFlight);
     return {
       '/metrics': async () =>
-        metrics(await render([...this.requests.families('gateway', 'the HTTPS API'), inFlight()])),
+        metrics(render([...this.requests.families('gateway', 'the HTTPS API'), inFlight()])),
       '/metrics/hosts': async (asked) =>
         targets(asked, await discoverHosts(requester), (name) => `/metrics/hosts/${name}`),
       '/metrics/nodes': async (asked) => {

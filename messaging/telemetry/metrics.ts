@@ -1,5 +1,5 @@
-// Counters and histograms as plain numbers, so that counting costs little and prom-client loads only at the first
-// scrape. Each gateway, host and agent owns its instances: nothing is registered globally.
+// Counters and histograms as plain numbers, so that counting costs little. Each gateway, host and agent owns its
+// instances: nothing is registered globally, and no timer runs.
 import { VERSION } from '../../schemas/version.ts';
 
 export const METRICS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
@@ -13,7 +13,7 @@ export interface Sample {
   readonly metricName?: string;
 }
 
-/** A metric family in prom-client's JSON form. */
+/** All series of one metric. */
 export interface Family {
   readonly name: string;
   readonly help: string;
@@ -126,9 +126,4 @@ export function processFamilies(): Family[] {
     single('counter', 'process_cpu_seconds_total', 'CPU time of the process.', (user + system) / 1e6),
     single('gauge', 'process_resident_memory_bytes', 'Memory of the process.', process.memoryUsage.rss()),
   ];
-}
-
-/** Renders the Prometheus text format. Series with the same name and labels are added up. */
-export async function render(families: readonly Family[]): Promise<string> {
-  return (await import('./exposition.ts')).exposition(families);
 }

@@ -3,7 +3,8 @@ import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { answerOf, asTroupeError, HEADER, respondError } from '../envelope.ts';
 import type { Bus, Clock, Message } from '../ports.ts';
 import type { Subjects } from '../subjects.ts';
-import { type Family, render } from './metrics.ts';
+import { render } from './exposition.ts';
+import type { Family } from './metrics.ts';
 
 interface Scraper {
   readonly bus: Bus;
@@ -21,7 +22,7 @@ const MAX_HOSTS = 10_000;
 /** Never rejects. */
 export async function respondMetrics(message: Message, collect: () => Promise<Family[]>): Promise<void> {
   try {
-    message.respond(Buffer.from(await render(await collect())));
+    message.respond(Buffer.from(render(await collect())));
   } catch (error) {
     try {
       respondError(message, asTroupeError(error));

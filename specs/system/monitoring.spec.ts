@@ -285,19 +285,15 @@ test('a service that hosts its own kind is discovered and scraped like a host', 
   expect([metric(text, 'troupe_actors'), metric(text, 'troupe_actors', { state: 'unpaid' })]).toEqual([1, 1]);
 });
 
-test('the library loads neither prom-client nor OpenTelemetry until they are used', async () => {
+test('the library does not load OpenTelemetry unless tracing is configured', async () => {
   const program = `
-    const loaded = () => ['prom-client', '@opentelemetry'].filter((name) => Object.keys(require.cache).some((path) => path.includes(name)));
+    const loaded = () => Object.keys(require.cache).filter((path) => path.includes('@opentelemetry'));
     require('troupe').startCluster().then(async (cluster) => {
       await cluster.apply(${JSON.stringify(webDeployment('web'))});
-      console.log(JSON.stringify([loaded(), (await cluster.metrics('h1')).includes('troupe_shards_held'), loaded()[0]]));
+      console.log(JSON.stringify([(await cluster.metrics('h1')).includes('troupe_shards_held'), loaded()]));
       await cluster.close();
     });`;
-  expect(JSON.parse((await run(process.execPath, ['-e', program])).stdout)).toEqual([
-    [],
-    true,
-    'prom-client',
-  ]);
+  expect(JSON.parse((await run(process.execPath, ['-e', program])).stdout)).toEqual([true, []]);
 });
 
 test('without a collector the cluster keeps working and logs the failed export', async () => {

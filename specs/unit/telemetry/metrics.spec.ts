@@ -4,7 +4,8 @@ import fc from 'fast-check';
 import * as t from 'io-ts';
 import { defineKind, startCluster } from 'troupe';
 import { assign, createMachine } from 'xstate';
-import { family, Histogram, MAX_SERIES, render, Tally } from '../../../messaging/telemetry/metrics.ts';
+import { render } from '../../../messaging/telemetry/exposition.ts';
+import { family, Histogram, MAX_SERIES, Tally } from '../../../messaging/telemetry/metrics.ts';
 import { startSpecGateway } from '../../support/gateway.ts';
 import { bindingOf } from '../../support/rbac.ts';
 import { metric, webDeployment } from '../../support/telemetry.ts';
@@ -183,14 +184,42 @@ describe('through a gateway', () => {
   });
 });
 
-test('a family has a bounded number of series, and label values stay text', async () => {
+test('a family has a bounded number of series, and label values stay text', () => {
   const tally = new Tally('state');
   tally.add(['a"} 1\nforged 2']);
   for (let index = 0; index < MAX_SERIES + 10; index += 1) tally.add([`s${index}`]);
-  const text = await render([family('gauge', 'actors', 'Actors.', tally.samples)]);
+  const text = render([family('gauge', 'actors', 'Actors.', tally.samples)]);
   expect(tally.samples).toHaveLength(MAX_SERIES + 1);
   expect(metric(text, 'troupe_actors', { state: 'other' })).toBe(11);
   expect(text).toContain('troupe_actors{state="a\\"} 1\\nforged 2"} 1\n');
+});
+
+test('the text format merges families and adds up series with the same labels', () => {
+  const text = render([
+    family('counter', 'a_total', 'A\\B\nC', [{ labels: { x: '1', y: '\\' }, value: 1 }]),
+    family('gauge', 'b', 'B.', [{ labels: {}, value: Number.POSITIVE_INFINITY }]),
+    family('counter', 'a_total', 'A', [
+      { labels: { y: '\\', x: '1' }, value: 2 },
+      { labels: { x: '2', y: '' }, value: 0.5 },
+    ]),
+    family('histogram', 'c', 'C.', new Histogram([1]).samples('c')),
+  ]);
+  expect(text).toBe(String.raw`# HELP troupe_a_total A\\B\nC
+# TYPE troupe_a_total counter
+troupe_a_total{x="1",y="\\"} 3
+troupe_a_total{x="2",y=""} 0.5
+
+# HELP troupe_b B.
+# TYPE troupe_b gauge
+troupe_b +Inf
+
+# HELP troupe_c C.
+# TYPE troupe_c histogram
+troupe_c_bucket{le="1"} 0
+troupe_c_bucket{le="+Inf"} 0
+troupe_c_sum 0
+troupe_c_count 0
+`);
 });
 
 test('each bucket of a histogram counts the values up to its bound', () => {
