@@ -20,6 +20,8 @@ export interface ChartTransition {
   readonly to: string;
   /** Event types and delays. Empty if only the context triggers it. */
   readonly events: readonly string[];
+  /** The named guards that trigger it without an event. */
+  readonly guards?: readonly string[];
 }
 
 export interface Statechart {

@@ -10,7 +10,10 @@ function diagram(machine: AnyStateMachine): string {
   const edgesFrom = (id: string) =>
     transitions
       .filter(({ from }) => from === id)
-      .map(({ to, events }) => [`${id || 'any'} --> ${to}`, events.join(', ')].filter(Boolean).join(': '));
+      .map(({ to, events, guards = [] }) => {
+        const label = [...events, ...guards.map((guard) => `[${guard}]`)].join(', ');
+        return [`${id || 'any'} --> ${to}`, label].filter(Boolean).join(': ');
+      });
   const fromAny = edgesFrom('');
   const lines = [
     `[*] --> ${machine.config.initial}`,
@@ -24,7 +27,9 @@ export function statecharts(): string {
   const active = [...DEFINITIONS, Order, Database].filter(({ machine }) => machine.id !== 'passive');
   return `${[
     '# Statecharts',
-    'An arrow without a label is taken when the context calls for it. Kinds that only hold data are left out.\n' +
+    'An arrow names the events or the delay that trigger it. A name in brackets is a guard: the arrow is taken as soon as\n' +
+      'the guard holds. Among the guards of a workload, `hasPendingWrites` comes first: it holds until the view shows every\n' +
+      'creation, scaling and deletion that was requested. Kinds that only hold data are left out.\n' +
       'Order and Database are the [examples](../guides/custom-kinds.md).',
     ...active.map(({ kind, machine }) => `## ${kind.kind}\n\n${diagram(machine)}`),
   ].join('\n\n')}\n`;

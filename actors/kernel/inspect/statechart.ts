@@ -30,5 +30,22 @@ function transitionsOf(node: AnyStateNode): ChartTransition[] {
     for (const to of (transition.target ?? []).map(idOf))
       events.set(to, (events.get(to) ?? new Set()).add(label));
   }
-  return [...events].map(([to, labels]) => ({ from: idOf(node), to, events: [...labels].filter(Boolean) }));
+  return [...events].map(([to, labels]) => {
+    const guards = guardsOf(node, to);
+    return {
+      from: idOf(node),
+      to,
+      events: [...labels].filter(Boolean),
+      ...(guards.length > 0 && { guards }),
+    };
+  });
+}
+
+/** The named guards of the eventless transitions from `node` to the state `to`. */
+function guardsOf({ always = [] }: AnyStateNode, to: string): string[] {
+  return always
+    .filter(({ target }) => target?.some((state) => idOf(state) === to))
+    .flatMap(({ guard }) =>
+      typeof guard === 'string' ? guard : typeof guard === 'object' ? guard.type : [],
+    );
 }

@@ -65,17 +65,6 @@ export const kernelEffects = {
   writeObjects: effect<Pick<DependentsOutdated, 'writes'>>(),
 };
 
-/**
- * For states that follow from the context. `leave(state)` gives the `always` transitions to each other state,
- * guarded by the machine's `is` guard.
- */
-export function transitionsBetween<const State extends string>(states: readonly State[]) {
-  return (state: State) =>
-    states
-      .filter((target) => target !== state)
-      .map((target) => ({ target, guard: { type: 'is' as const, params: target } }));
-}
-
 /** The named actions of a machine, each with the type of its parameters. */
 export type ActionOf<M> =
   M extends StateMachine<any, any, any, any, infer Action, any, any, any, any, any, any, any, any, any>

@@ -1,21 +1,25 @@
 // The decisions of an Endpoint set: it lists the pods that its Service selects, and publishes them as EndpointSlices.
 import { enqueueActions, setup } from 'xstate';
-import { kernelEffects, machineTypes, transitionsBetween } from '../../kernel/registry/machine-types.ts';
+import { derivedStates } from '../../kernel/registry/derived-states.ts';
+import { kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
 import { type BackendsObserved, type EndpointsContext, planEndpoints } from './plan.ts';
 
-const STATES = ['unbound', 'ready', 'unavailable'] as const;
-type EndpointsState = (typeof STATES)[number];
-const leave = transitionsBetween(STATES);
-
-export function stateFor({ object: { subsets = [] }, selector }: EndpointsContext): EndpointsState {
-  if (!selector) return 'unbound';
-  return subsets.some(({ addresses = [] }) => addresses.length > 0) ? 'ready' : 'unavailable';
+function hasReadyAddresses({ object: { subsets = [] } }: EndpointsContext): boolean {
+  return subsets.some(({ addresses = [] }) => addresses.length > 0);
 }
+
+const states = derivedStates<EndpointsContext>()([
+  { state: 'unbound', guard: 'hasNoSelector', when: ({ selector }) => !selector },
+  { state: 'ready', guard: 'hasReadyAddresses', when: hasReadyAddresses },
+  { state: 'unavailable', guard: 'hasNoReadyAddresses' },
+]);
+
+export const { stateFor } = states;
 
 export const endpointsMachine = setup({
   types: machineTypes<EndpointsContext, BackendsObserved>(),
   actions: kernelEffects,
-  guards: { is: ({ context }, state: EndpointsState) => stateFor(context) === state },
+  guards: states.guards,
 }).createMachine({
   id: 'endpoints',
   context: ({ input }) => input,
@@ -34,14 +38,14 @@ export const endpointsMachine = setup({
     'object.deleted': '.gone',
   },
   states: {
-    unbound: { always: leave('unbound') },
+    unbound: { always: states.leave('unbound') },
     ready: {
       entry: { type: 'announce', params: { fact: 'ready' } },
-      always: { guard: { type: 'is', params: 'unavailable' }, target: 'unavailable' },
+      always: states.enter('unavailable'),
     },
     unavailable: {
       entry: { type: 'announce', params: { fact: 'unavailable' } },
-      always: { guard: { type: 'is', params: 'ready' }, target: 'ready' },
+      always: states.enter('ready'),
     },
     gone: { type: 'final' },
   },

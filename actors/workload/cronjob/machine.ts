@@ -1,25 +1,30 @@
 // The decisions of a CronJob: it creates a Job for each scheduled time, and deletes those beyond the history limits.
 import { assign, enqueueActions, setup } from 'xstate';
-import {
-  effect,
-  kernelEffects,
-  machineTypes,
-  transitionsBetween,
-} from '../../kernel/registry/machine-types.ts';
+import { derivedStates } from '../../kernel/registry/derived-states.ts';
+import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
 import { refusedAgain } from '../back-off.ts';
-import { REPEAT_MS } from '../batches.ts';
+import { setDeadline } from '../deadline.ts';
+import { pendingWrites } from '../pending-writes.ts';
 import type { CronEvent } from './events.ts';
 import { type CronContext, dueAt, isNews, planOf } from './plan.ts';
 
-const STATES = ['syncing', 'waiting', 'active', 'suspended'] as const;
-type CronState = (typeof STATES)[number];
-const leave = transitionsBetween(STATES);
-
-export function stateFor({ object, making, ending, active }: CronContext): CronState {
-  if (making !== undefined || Object.keys(ending).length > 0) return 'syncing';
-  if (object.spec!.suspend) return 'suspended';
-  return active.length > 0 ? 'active' : 'waiting';
+function hasPendingWrites({ making, ending }: CronContext): boolean {
+  return making !== undefined || Object.keys(ending).length > 0;
 }
+
+const states = derivedStates<CronContext>()([
+  { state: 'syncing', guard: 'hasPendingWrites', when: hasPendingWrites },
+  { state: 'suspended', guard: 'isSuspended', when: ({ object }) => !!object.spec!.suspend },
+  { state: 'active', guard: 'hasActiveJobs', when: ({ active }) => active.length > 0 },
+  { state: 'waiting', guard: 'hasNoActiveJobs' },
+]);
+
+export const { stateFor } = states;
+
+const writes = pendingWrites(states, 'syncing', {
+  createJob: ({ making, madeFor }) => ({ making, madeFor }),
+  deleteJobs: ({ ending }) => ({ jobs: ending }),
+});
 
 export const cronJobMachine = setup({
   types: machineTypes<CronContext, CronEvent>(),
@@ -28,13 +33,10 @@ export const cronJobMachine = setup({
     createJob: effect<Pick<CronContext, 'making' | 'madeFor'>>(),
     deleteJobs: effect<{ jobs: CronContext['ending'] }>(),
     setTimer: enqueueActions(({ context, event: { at }, enqueue }) => {
-      const type = 'cronjob.due';
-      const due = dueAt(context, at);
-      enqueue.cancel(type);
-      if (due !== undefined) enqueue.raise({ type, at }, { id: type, delay: due - at });
+      setDeadline(enqueue, 'cronjob.due', dueAt(context, at), at);
     }),
   },
-  guards: { is: ({ context }, state: CronState) => stateFor(context) === state },
+  guards: states.guards,
 }).createMachine({
   id: 'cronjob',
   context: ({ input }) => ({ ...input, ending: {}, active: [], wokenAt: 0, seenAt: 0, generation: 0 }),
@@ -57,12 +59,7 @@ export const cronJobMachine = setup({
   },
   states: {
     syncing: {
-      entry: [
-        { type: 'createJob', params: ({ context: { making, madeFor } }) => ({ making, madeFor }) },
-        { type: 'deleteJobs', params: ({ context }) => ({ jobs: context.ending }) },
-      ],
-      always: leave('syncing'),
-      after: { [REPEAT_MS]: { target: 'syncing', reenter: true } },
+      ...writes.stateConfig,
       on: {
         'cronjob.unmade': {
           guard: ({ context, event }) => event.name === context.making,

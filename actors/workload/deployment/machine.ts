@@ -4,32 +4,46 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import { findCondition } from '../../../schemas/conditions.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import {
-  effect,
-  kernelEffects,
-  machineTypes,
-  transitionsBetween,
-} from '../../kernel/registry/machine-types.ts';
+import { derivedStates } from '../../kernel/registry/derived-states.ts';
+import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
 import { refusedAgain } from '../back-off.ts';
-import { REPEAT_MS } from '../batches.ts';
+import { setDeadline } from '../deadline.ts';
+import { pendingWrites } from '../pending-writes.ts';
+import { addedTo } from '../pods.ts';
 import { rolloutComplete } from '../rollout.ts';
 import { conditionsAfter, NO_SUMS, OVERDUE, overdueAt } from './conditions.ts';
 import type { DeploymentEvent } from './events.ts';
 import { type DeploymentContext, isNews, planOf } from './plan.ts';
 
-const STATES = ['scaling', 'progressing', 'available', 'paused', 'stalled'] as const;
-type DeploymentState = (typeof STATES)[number];
-const leave = transitionsBetween(STATES);
-
-export function stateFor(context: DeploymentContext): DeploymentState {
-  const { object, making, orders, ending, sums, conditions, generation } = context;
-  if (making || Object.keys(orders).length + Object.keys(ending).length > 0) return 'scaling';
-  const { replicas = 1, paused } = object.spec!;
-  if (paused) return 'paused';
-  if (conditions.some(({ reason }) => reason === OVERDUE)) return 'stalled';
-  const isComplete = [sums.replicas, sums.updated, sums.available].every((count) => count === replicas);
-  return isComplete && generation === object.metadata.generation ? 'available' : 'progressing';
+function hasPendingWrites({ making, orders, ending }: DeploymentContext): boolean {
+  return !!making || Object.keys(orders).length + Object.keys(ending).length > 0;
 }
+
+function isPastDeadline({ conditions }: DeploymentContext): boolean {
+  return conditions.some(({ reason }) => reason === OVERDUE);
+}
+
+function isRolledOut({ object, sums, generation }: DeploymentContext): boolean {
+  const { replicas = 1 } = object.spec!;
+  const isComplete = [sums.replicas, sums.updated, sums.available].every((count) => count === replicas);
+  return isComplete && generation === object.metadata.generation;
+}
+
+const states = derivedStates<DeploymentContext>()([
+  { state: 'scaling', guard: 'hasPendingWrites', when: hasPendingWrites },
+  { state: 'paused', guard: 'isPaused', when: ({ object }) => !!object.spec!.paused },
+  { state: 'stalled', guard: 'isPastDeadline', when: isPastDeadline },
+  { state: 'available', guard: 'isRolledOut', when: isRolledOut },
+  { state: 'progressing', guard: 'isRollingOut' },
+]);
+
+export const { stateFor } = states;
+
+const writes = pendingWrites(states, 'scaling', {
+  createSet: ({ making }) => ({ making }),
+  scaleSets: ({ orders }) => ({ orders }),
+  deleteSets: ({ ending }) => ({ sets: ending }),
+});
 
 function isBeingCreated({ object, making }: DeploymentContext, name: string): boolean {
   return `${object.metadata.name}-${making?.hash}` === name;
@@ -43,10 +57,7 @@ export const deploymentMachine = setup({
     scaleSets: effect<Pick<DeploymentContext, 'orders'>>(),
     deleteSets: effect<{ sets: DeploymentContext['ending'] }>(),
     setProgressDeadline: enqueueActions(({ context, event: { at }, enqueue }) => {
-      const type = 'deployment.overdue';
-      const dueAt = overdueAt(context.conditions, context.object.spec!);
-      enqueue.cancel(type);
-      if (dueAt !== undefined) enqueue.raise({ type, at }, { id: type, delay: Math.max(0, dueAt - at) });
+      setDeadline(enqueue, 'deployment.overdue', overdueAt(context.conditions, context.object.spec!), at);
     }),
     checkProgress: assign(({ context: { object, conditions, sums, newest, refusal }, event }) => {
       const failure = findCondition(conditions, 'ReplicaFailure')?.message;
@@ -62,7 +73,7 @@ export const deploymentMachine = setup({
       return { conditions: conditionsAfter(conditions, { spec: object.spec!, ...course }) };
     }),
   },
-  guards: { is: ({ context }, state: DeploymentState) => stateFor(context) === state },
+  guards: states.guards,
 }).createMachine({
   id: 'deployment',
   context: ({ input }) => ({
@@ -84,13 +95,14 @@ export const deploymentMachine = setup({
         const { context: after, orders } = planOf(context, event, event.at);
         enqueue.assign({ making: undefined, newest: undefined, refusal: undefined, ...after });
         enqueue('setProgressDeadline');
-        // Entering `scaling` requests all outstanding work. Within it, only the new work is requested.
-        if (stateFor(context) !== 'scaling') return;
-        const { making, ending } = after;
-        if (making && !sameJson(making, context.making)) enqueue({ type: 'createSet', params: { making } });
-        if (Object.keys(orders).length > 0) enqueue({ type: 'scaleSets', params: { orders } });
-        const sets = Object.entries(ending).filter(([name, uid]) => context.ending[name] !== uid);
-        if (sets.length > 0) enqueue({ type: 'deleteSets', params: { sets: Object.fromEntries(sets) } });
+        const { making } = after;
+        const sets = addedTo(context.ending, after.ending);
+        const added = writes.added(context, {
+          createSet: !!making && !sameJson(making, context.making) && { making },
+          scaleSets: Object.keys(orders).length > 0 && { orders },
+          deleteSets: Object.keys(sets).length > 0 && { sets },
+        });
+        for (const write of added) enqueue(write);
       }),
     },
     'deployment.overdue': { actions: ['checkProgress', 'setProgressDeadline'] },
@@ -99,13 +111,7 @@ export const deploymentMachine = setup({
   },
   states: {
     scaling: {
-      entry: [
-        { type: 'createSet', params: ({ context }) => ({ making: context.making }) },
-        { type: 'scaleSets', params: ({ context }) => ({ orders: context.orders }) },
-        { type: 'deleteSets', params: ({ context }) => ({ sets: context.ending }) },
-      ],
-      always: leave('scaling'),
-      after: { [REPEAT_MS]: { target: 'scaling', reenter: true } },
+      ...writes.stateConfig,
       on: {
         'deployment.collided': {
           guard: ({ context, event }) => isBeingCreated(context, event.name),
@@ -120,7 +126,7 @@ export const deploymentMachine = setup({
         },
       },
     },
-    progressing: { tags: 'settled', always: leave('progressing') },
+    progressing: { tags: 'settled', always: states.leave('progressing') },
     available: {
       tags: 'settled',
       entry: enqueueActions(({ context, enqueue }) => {
@@ -128,17 +134,17 @@ export const deploymentMachine = setup({
         if (announcement) enqueue(announcement);
         enqueue.assign({ completedGeneration: context.generation });
       }),
-      always: leave('available'),
+      always: states.leave('available'),
     },
     paused: {
       tags: 'settled',
       entry: { type: 'announce', params: { fact: 'paused' } },
-      always: leave('paused'),
+      always: states.leave('paused'),
     },
     stalled: {
       tags: 'settled',
       entry: { type: 'announce', params: { fact: 'stalled' } },
-      always: leave('stalled'),
+      always: states.leave('stalled'),
     },
     gone: { type: 'final' },
   },

@@ -4,14 +4,12 @@
 import { assign, enqueueActions, setup } from 'xstate';
 import { type Job, labelsOfJob } from '../../../schemas/workload/job.ts';
 import { JOB_UID } from '../../../schemas/workload/notes.ts';
-import {
-  effect,
-  kernelEffects,
-  machineTypes,
-  transitionsBetween,
-} from '../../kernel/registry/machine-types.ts';
+import { derivedStates } from '../../kernel/registry/derived-states.ts';
+import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
 import { retryDelayMs } from '../back-off.ts';
 import { REPEAT_MS } from '../batches.ts';
+import { setDeadline } from '../deadline.ts';
+import { pendingWrites } from '../pending-writes.ts';
 import { addedTo } from '../pods.ts';
 import { endOf, newsOf, OVERDUE } from './conditions.ts';
 import type { Drawn } from './count.ts';
@@ -21,16 +19,25 @@ import { isNews, type JobContext, planOf } from './plan.ts';
 
 type Uids = Readonly<Record<string, string>>;
 
-const STATES = ['scaling', 'running', 'suspended', 'complete', 'failed'] as const;
-type JobState = (typeof STATES)[number];
-const leave = transitionsBetween(STATES);
-
-export function stateFor({ object, making, ending, releasing, conditions }: JobContext): JobState {
-  if (making.length + Object.keys(ending).length + Object.keys(releasing).length > 0) return 'scaling';
-  const end = endOf(conditions);
-  if (end) return end.type === 'Complete' ? 'complete' : 'failed';
-  return object.spec!.suspend ? 'suspended' : 'running';
+function hasPendingWrites({ making, ending, releasing }: JobContext): boolean {
+  return making.length + Object.keys(ending).length + Object.keys(releasing).length > 0;
 }
+
+const states = derivedStates<JobContext>()([
+  { state: 'scaling', guard: 'hasPendingWrites', when: hasPendingWrites },
+  { state: 'complete', guard: 'isComplete', when: (job) => endOf(job.conditions)?.type === 'Complete' },
+  { state: 'failed', guard: 'hasFailed', when: (job) => !!endOf(job.conditions) },
+  { state: 'suspended', guard: 'isSuspended', when: (job) => !!job.object.spec!.suspend },
+  { state: 'running', guard: 'isActive' },
+]);
+
+export const { stateFor } = states;
+
+const writes = pendingWrites(states, 'scaling', {
+  createPods: (context) => ({ pods: drawnOf(context, context.making) }),
+  deletePods: ({ ending }) => ({ pods: ending }),
+  releasePods: ({ releasing }) => ({ pods: releasing }),
+});
 
 export const jobMachine = setup({
   types: machineTypes<JobContext, JobEvent>(),
@@ -42,14 +49,10 @@ export const jobMachine = setup({
     expire: effect(),
     setTimers: enqueueActions(({ context, event: { at }, enqueue }) => {
       const deadlines = deadlinesOf(context);
-      for (const type of JOB_TIMERS) {
-        const dueAt = deadlines[type];
-        enqueue.cancel(type);
-        if (dueAt !== undefined) enqueue.raise({ type, at }, { id: type, delay: Math.max(0, dueAt - at) });
-      }
+      for (const type of JOB_TIMERS) setDeadline(enqueue, type, deadlines[type], at);
     }),
   },
-  guards: { is: ({ context }, state: JobState) => stateFor(context) === state },
+  guards: states.guards,
 }).createMachine({
   id: 'job',
   context: ({ input }) => ({
@@ -82,12 +85,13 @@ export const jobMachine = setup({
         for (const params of newsOf(context.conditions, after.conditions)) enqueue({ type: 'note', params });
         const end = !endOf(context.conditions) && endOf(after.conditions);
         if (end) enqueue({ type: 'announce', params: { fact: end.type.toLowerCase(), reason: end.reason } });
-        // Entering `scaling` requests all outstanding work. Within it, only the new work is requested.
-        if (stateFor(context) !== 'scaling') return;
         const making = after.making.filter((name) => !context.making.includes(name));
-        enqueue({ type: 'createPods', params: { pods: drawnOf(after, making) } });
-        enqueue({ type: 'deletePods', params: { pods: addedTo(context.ending, after.ending) } });
-        enqueue({ type: 'releasePods', params: { pods: addedTo(context.releasing, after.releasing) } });
+        const added = writes.added(context, {
+          createPods: { pods: drawnOf(after, making) },
+          deletePods: { pods: addedTo(context.ending, after.ending) },
+          releasePods: { pods: addedTo(context.releasing, after.releasing) },
+        });
+        for (const write of added) enqueue(write);
       }),
     },
     'job.again': { actions: assign({ heldUntil: undefined }) },
@@ -96,13 +100,7 @@ export const jobMachine = setup({
   },
   states: {
     scaling: {
-      entry: [
-        { type: 'createPods', params: ({ context }) => ({ pods: drawnOf(context, context.making) }) },
-        { type: 'deletePods', params: ({ context }) => ({ pods: context.ending }) },
-        { type: 'releasePods', params: ({ context }) => ({ pods: context.releasing }) },
-      ],
-      always: leave('scaling'),
-      after: { [REPEAT_MS]: { target: 'scaling', reenter: true } },
+      ...writes.stateConfig,
       on: {
         'job.unmade': {
           actions: enqueueActions(({ context, event: { names, message, at }, enqueue }) => {
@@ -118,10 +116,10 @@ export const jobMachine = setup({
         },
       },
     },
-    running: { tags: 'settled', always: leave('running') },
-    suspended: { tags: 'settled', always: leave('suspended') },
-    complete: { tags: 'settled', always: { guard: { type: 'is', params: 'scaling' }, target: 'scaling' } },
-    failed: { tags: 'settled', always: { guard: { type: 'is', params: 'scaling' }, target: 'scaling' } },
+    running: { tags: 'settled', always: states.leave('running') },
+    suspended: { tags: 'settled', always: states.leave('suspended') },
+    complete: { tags: 'settled', always: states.enter('scaling') },
+    failed: { tags: 'settled', always: states.enter('scaling') },
     // ttlSecondsAfterFinished has passed, and the Job deletes itself.
     expiring: { entry: 'expire', after: { [REPEAT_MS]: { target: 'expiring', reenter: true } } },
     gone: { type: 'final' },

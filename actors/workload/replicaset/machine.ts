@@ -1,30 +1,35 @@
 // The decisions of a ReplicaSet: it creates the pods that are missing and deletes those that are too many.
 
 import { assign, enqueueActions, setup } from 'xstate';
-import {
-  effect,
-  kernelEffects,
-  machineTypes,
-  transitionsBetween,
-} from '../../kernel/registry/machine-types.ts';
+import { derivedStates } from '../../kernel/registry/derived-states.ts';
+import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
 import { retryDelayMs } from '../back-off.ts';
-import { REPEAT_MS } from '../batches.ts';
+import { pendingWrites } from '../pending-writes.ts';
 import type { SetEvent } from './events.ts';
 import { isOrder, obeyed } from './orders.ts';
 import { isNews, NOT_COUNTED, planOf, type SetContext } from './plan.ts';
 
-const STATES = ['scaling', 'progressing', 'available', 'failing'] as const;
-type SetState = (typeof STATES)[number];
-
-export function stateFor({ object, making, ending, failure, tally }: SetContext): SetState {
-  if (making.length > 0 || Object.keys(ending).length > 0) return 'scaling';
-  if (failure) return 'failing';
-  return tally.generation > 0 && tally.available === (object.spec?.replicas ?? 1)
-    ? 'available'
-    : 'progressing';
+function hasPendingWrites({ making, ending }: SetContext): boolean {
+  return making.length + Object.keys(ending).length > 0;
 }
 
-const leave = transitionsBetween(STATES);
+function areAllPodsAvailable({ object, tally }: SetContext): boolean {
+  return tally.generation > 0 && tally.available === (object.spec?.replicas ?? 1);
+}
+
+const states = derivedStates<SetContext>()([
+  { state: 'scaling', guard: 'hasPendingWrites', when: hasPendingWrites },
+  { state: 'failing', guard: 'isCreationRefused', when: ({ failure }) => !!failure },
+  { state: 'available', guard: 'areAllPodsAvailable', when: areAllPodsAvailable },
+  { state: 'progressing', guard: 'isWaitingForPods' },
+]);
+
+export const { stateFor } = states;
+
+const writes = pendingWrites(states, 'scaling', {
+  createPods: ({ making }) => ({ names: making }),
+  deletePods: ({ ending }) => ({ pods: ending }),
+});
 
 export const replicaSetMachine = setup({
   types: machineTypes<SetContext, SetEvent>(),
@@ -33,7 +38,7 @@ export const replicaSetMachine = setup({
     createPods: effect<{ names: readonly string[] }>(),
     deletePods: effect<{ pods: Readonly<Record<string, string>> }>(),
   },
-  guards: { is: ({ context }, state: SetState) => stateFor(context) === state },
+  guards: states.guards,
 }).createMachine({
   id: 'replicaset',
   context: ({ input }) => ({ ...input, drawn: 0, making: [], ending: {}, tally: NOT_COUNTED, attempts: 0 }),
@@ -44,10 +49,11 @@ export const replicaSetMachine = setup({
       actions: enqueueActions(({ context, event, enqueue }) => {
         const { make: names, end: pods, context: after } = planOf(context, event);
         enqueue.assign({ failure: undefined, isHeldBack: undefined, ...after });
-        // Entering `scaling` requests all outstanding work. Within it, only the new work is requested.
-        if (stateFor(context) !== 'scaling') return;
-        if (names.length > 0) enqueue({ type: 'createPods', params: { names } });
-        if (Object.keys(pods).length > 0) enqueue({ type: 'deletePods', params: { pods } });
+        const added = writes.added(context, {
+          createPods: names.length > 0 && { names },
+          deletePods: Object.keys(pods).length > 0 && { pods },
+        });
+        for (const write of added) enqueue(write);
       }),
     },
     'replicaset.ordered': {
@@ -60,12 +66,7 @@ export const replicaSetMachine = setup({
   },
   states: {
     scaling: {
-      entry: [
-        { type: 'createPods', params: ({ context }) => ({ names: context.making }) },
-        { type: 'deletePods', params: ({ context }) => ({ pods: context.ending }) },
-      ],
-      always: leave('scaling'),
-      after: { [REPEAT_MS]: { target: 'scaling', reenter: true } },
+      ...writes.stateConfig,
       on: {
         'replicaset.unmade': {
           actions: enqueueActions(({ context, event: { names, message, at }, enqueue }) => {
@@ -84,16 +85,16 @@ export const replicaSetMachine = setup({
         },
       },
     },
-    progressing: { tags: 'settled', always: leave('progressing') },
+    progressing: { tags: 'settled', always: states.leave('progressing') },
     available: {
       tags: 'settled',
       entry: { type: 'announce', params: { fact: 'available' } },
-      always: leave('available'),
+      always: states.leave('available'),
     },
     failing: {
       tags: 'settled',
       entry: { type: 'announce', params: { fact: 'failing' } },
-      always: leave('failing'),
+      always: states.leave('failing'),
     },
     gone: { type: 'final' },
   },

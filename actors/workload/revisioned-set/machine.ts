@@ -1,15 +1,11 @@
 // The decisions of a DaemonSet or StatefulSet: it creates and deletes the pods that its plan calls for.
 import { enqueueActions, setup } from 'xstate';
-import {
-  effect,
-  kernelEffects,
-  machineTypes,
-  transitionsBetween,
-} from '../../kernel/registry/machine-types.ts';
+import { derivedStates } from '../../kernel/registry/derived-states.ts';
+import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
 import type { RecordUpgrade } from '../../kernel/store/record.ts';
 import { refusedAgain } from '../back-off.ts';
-import { REPEAT_MS } from '../batches.ts';
+import { pendingWrites } from '../pending-writes.ts';
 import { addedTo } from '../pods.ts';
 import { rolloutComplete } from '../rollout.ts';
 import type { PodsSeen, UpkeepEvent } from './events.ts';
@@ -24,20 +20,24 @@ export interface Strategy<C extends UpkeepContext = any> {
   isComplete(context: C): boolean;
 }
 
-const STATES = ['scaling', 'progressing', 'available', 'failing'] as const;
-type UpkeepState = (typeof STATES)[number];
-const leave = transitionsBetween(STATES);
+function hasPendingWrites({ making, ending }: UpkeepContext): boolean {
+  return Object.keys(making).length + Object.keys(ending).length > 0;
+}
 
-function stateFor(context: UpkeepContext, strategy: Strategy): UpkeepState {
-  const { object, making, ending, refusal, generation } = context;
-  if (Object.keys(making).length + Object.keys(ending).length > 0) return 'scaling';
-  if (generation === object.metadata.generation && strategy.isComplete(context)) return 'available';
-  return refusal ? 'failing' : 'progressing';
+function statesOf(strategy: Strategy) {
+  const isRolledOut = (context: UpkeepContext) =>
+    context.generation === context.object.metadata.generation && strategy.isComplete(context);
+  return derivedStates<UpkeepContext>()([
+    { state: 'scaling', guard: 'hasPendingWrites', when: hasPendingWrites },
+    { state: 'available', guard: 'isRolledOut', when: isRolledOut },
+    { state: 'failing', guard: 'isCreationRefused', when: ({ refusal }) => !!refusal },
+    { state: 'progressing', guard: 'isRollingOut' },
+  ]);
 }
 
 export function upkeepUpgrade(strategy: Strategy): RecordUpgrade {
   return renameStates<UpkeepContext>({
-    up: { working: 'scaling', resting: (context) => stateFor(context, strategy) },
+    up: { working: 'scaling', resting: statesOf(strategy).stateFor },
     down: { scaling: 'working', progressing: 'resting', available: 'resting', failing: 'resting' },
     added: ['completedGeneration'],
   });
@@ -51,11 +51,16 @@ function setupFor(strategy: Strategy) {
       createPods: effect<{ pods: UpkeepContext['making'] }>(),
       deletePods: effect<{ pods: UpkeepContext['ending'] }>(),
     },
-    guards: { is: ({ context }, state: UpkeepState) => stateFor(context, strategy) === state },
+    guards: statesOf(strategy).guards,
   });
 }
 
 export function upkeepMachine(strategy: Strategy) {
+  const states = statesOf(strategy);
+  const writes = pendingWrites(states, 'scaling', {
+    createPods: ({ making }) => ({ pods: making }),
+    deletePods: ({ ending }) => ({ pods: ending }),
+  });
   return setupFor(strategy).createMachine({
     id: strategy.id,
     context: ({ input }) => ({ ...input, ...strategy.initial }),
@@ -68,10 +73,11 @@ export function upkeepMachine(strategy: Strategy) {
           const after: UpkeepContext = strategy.plan(context, event, event.at).context;
           enqueue.assign({ refusal: undefined, ...after });
           if (event.history) enqueue({ type: 'writeObjects', params: event.history });
-          // Entering `scaling` requests all outstanding work. Within it, only the new work is requested.
-          if (stateFor(context, strategy) !== 'scaling') return;
-          enqueue({ type: 'createPods', params: { pods: addedTo(context.making, after.making) } });
-          enqueue({ type: 'deletePods', params: { pods: addedTo(context.ending, after.ending) } });
+          const added = writes.added(context, {
+            createPods: { pods: addedTo(context.making, after.making) },
+            deletePods: { pods: addedTo(context.ending, after.ending) },
+          });
+          for (const write of added) enqueue(write);
         }),
       },
       'dependents.outdated': { actions: { type: 'writeObjects', params: ({ event }) => event } },
@@ -79,12 +85,7 @@ export function upkeepMachine(strategy: Strategy) {
     },
     states: {
       scaling: {
-        entry: [
-          { type: 'createPods', params: ({ context }) => ({ pods: context.making }) },
-          { type: 'deletePods', params: ({ context }) => ({ pods: context.ending }) },
-        ],
-        always: leave('scaling'),
-        after: { [REPEAT_MS]: { target: 'scaling', reenter: true } },
+        ...writes.stateConfig,
         on: {
           'pods.unmade': {
             actions: enqueueActions(({ context, event: { names, message, at }, enqueue }) => {
@@ -95,7 +96,7 @@ export function upkeepMachine(strategy: Strategy) {
           },
         },
       },
-      progressing: { tags: 'settled', always: leave('progressing') },
+      progressing: { tags: 'settled', always: states.leave('progressing') },
       available: {
         tags: 'settled',
         entry: enqueueActions(({ context, enqueue }) => {
@@ -103,9 +104,9 @@ export function upkeepMachine(strategy: Strategy) {
           if (announcement) enqueue(announcement);
           enqueue.assign({ completedGeneration: context.generation });
         }),
-        always: leave('available'),
+        always: states.leave('available'),
       },
-      failing: { tags: 'settled', always: leave('failing') },
+      failing: { tags: 'settled', always: states.leave('failing') },
       gone: { type: 'final' },
     },
   });

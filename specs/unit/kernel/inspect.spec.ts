@@ -2,6 +2,7 @@
 import * as t from 'io-ts';
 import { type Client, defineKind, startCluster } from 'troupe';
 import { assign, createMachine } from 'xstate';
+import { DEFINITIONS } from '../../../actors/host.ts';
 import { statechartOf } from '../../../actors/kernel/inspect/statechart.ts';
 import { Order } from '../../../examples/kinds/order.ts';
 import { clientOf } from '../../../messaging/client/index.ts';
@@ -98,6 +99,20 @@ test('it quotes no body, and names to a limited user only the senders that the u
   });
   expect((await inspect(cluster, key)).owner!.messages[0]!.from).toBe('replicasets.default.set');
   expect((await inspect(ann, key)).owner!.messages[0]!.from).toBe('replicasets._._');
+});
+
+test('every eventless transition of a workload is labelled with its guard', () => {
+  const workloads = ['Deployment', 'ReplicaSet', 'DaemonSet', 'StatefulSet', 'Job', 'CronJob'];
+  const transitionsOf = (name: string) =>
+    statechartOf(DEFINITIONS.find(({ kind }) => kind.kind === name)!.machine).transitions;
+  const unlabelled = workloads.flatMap(transitionsOf).filter(({ events, guards }) => !events[0] && !guards);
+  expect(unlabelled).toEqual([]);
+  expect(transitionsOf('Deployment')).toContainEqual({
+    from: 'progressing',
+    to: 'stalled',
+    events: [],
+    guards: ['isPastDeadline'],
+  });
 });
 
 test('a statechart has nested and parallel states', () => {
