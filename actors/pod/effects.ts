@@ -1,5 +1,7 @@
-// What a Pod actor does in the world: it offers itself to nodes, gives the order to run and the order to
-// stop. Each may be repeated without harm; none decides anything.
+// The effects of a Pod actor: it offers the pod to nodes, evicts the victims of a preemption, and sends the requests to
+// run, update and stop the pod. Each is idempotent. Nodes and victims are chosen by functions of the view
+// (scheduling/attempt.ts, preemption.ts), and bound-first.ts checks a stored binding with the same filters. The results
+// are events: only the machine binds, unbinds or nominates the pod.
 
 import { idOfKey } from '../../messaging/identity.ts';
 import { hasCode } from '../../schemas/errors.ts';
@@ -10,28 +12,22 @@ import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/
 import type { View } from '../kernel/store/view.ts';
 import { type Standing, standingOf } from './bound-first.ts';
 import { PREEMPTED } from './disruption.ts';
-import type { Decision } from './events.ts';
 import { heldBecause } from './held.ts';
 import { nodeTableOf } from './node-table.ts';
-import { confirmedVictims, keptNomination, planOf } from './preemption.ts';
+import { confirmedVictims } from './preemption.ts';
 import { noteMissingAccount, runOrder } from './run-order.ts';
+import { planAttempt, scheduledResult, unschedulableResult } from './scheduling/attempt.ts';
 import { repelledOn } from './scheduling/beside.ts';
-import { type Choice, choose } from './scheduling/choose.ts';
-import { helpsAgainst } from './scheduling/helps.ts';
 import type { PodSet } from './scheduling/pod-set.ts';
-import { answered, explain, type Refusal, rankOf, reasonsOf, wontTake } from './scheduling/refusals.ts';
+import { rankOf } from './scheduling/refusals.ts';
 import type { Candidate } from './scheduling/scene.ts';
 import { type Wanted, wantedOf } from './scheduling/wanted.ts';
 
-/** Nodes asked in one attempt; the rest wait for the next. */
-const OFFERS = 5;
 /** How long one node may take to answer an offer. */
 const OFFER_MS = 3_000;
 const ORDER_MS = 5_000;
 /** A pod waits for so many orders until those it wants to be near know whether they stay; then it goes on. */
 const WAITING_ORDERS = 3;
-/** Characters that a pod keeps of what other nodes said. */
-const REASONS_KEPT = 1_024;
 const STAYS: Standing = { verdict: 'stays' };
 
 const place: PerformEffect = async (_params, scope) => {
@@ -40,11 +36,9 @@ const place: PerformEffect = async (_params, scope) => {
   const wanted = wantedOf(scope.object);
   // Without its own nomination in the view, the pod would rank behind later ones and give up room freed for it.
   if (wanted.nominated !== undefined && !(await viewCatchesUp(scope))) return undefined;
-  const choice = choose(wanted, table, OFFERS);
-  const { ranked, fitting, refused } = choice;
-  const refusals = new Map(refused);
-  const asked: Record<string, readonly string[]> = {};
-  for (const { node } of ranked) {
+  const attempt = planAttempt(wanted, table);
+  const rejections = new Map<string, readonly string[]>();
+  for (const { node } of attempt.choice.ranked) {
     // Counted while the node is asked, so that others who are placed meanwhile look elsewhere.
     const takeBack = table.expect(scope.self, wanted, node.name, scope.fence);
     const reasons = await offer(scope, node, wanted).catch((error: unknown) => {
@@ -54,32 +48,20 @@ const place: PerformEffect = async (_params, scope) => {
     if (reasons.length === 0) {
       const message = `Successfully assigned ${scope.self.namespace}/${scope.self.name} to ${node.name}`;
       scope.note({ type: 'Normal', reason: 'Scheduled', message });
-      return { type: 'pod.granted', node: node.name, decision: decisionOf(choice, refusals) };
+      return scheduledResult(attempt, rejections, node.name);
     }
     takeBack();
-    refusals.set(node.name, answered(reasons));
-    asked[node.name] = reasons;
+    rejections.set(node.name, reasons);
   }
-  for (const { name } of fitting) {
-    if (!refusals.has(name)) refusals.set(name, wontTake('node(s) were not asked yet'));
-  }
-  // Who seemed to have room and refused may have it in a moment: nobody is made to leave for that.
-  const rank = rankOf(scope.object);
-  const plan =
-    ranked.length > 0 ? keptNomination(wanted, table) : planOf(wanted, rank, refused, table, scope.view);
-  const message = explain(refusals, plan);
+  const result = unschedulableResult(attempt, rejections, {
+    rank: rankOf(scope.object),
+    table,
+    view: scope.view,
+  });
+  const { message, nominated, victims = [] } = result;
   scope.note({ type: 'Warning', reason: 'FailedScheduling', message });
-  const { nominated } = plan;
-  const victims = plan.victims?.map(({ key, uid }) => ({ key, uid }));
-  if (nominated) table.expectNomination(scope.self, { ...wanted, nominated }, victims ?? [], scope.fence);
-  return {
-    type: 'pod.unplaced',
-    message,
-    asked,
-    helpedBy: helpsAgainst(refusals.values()),
-    ...(nominated && { nominated }),
-    ...(victims && { victims }),
-  };
+  if (nominated) table.expectNomination(scope.self, { ...wanted, nominated }, victims, scope.fence);
+  return result;
 };
 
 /** False if the view does not show the pod's own commit in time. The state's timer then repeats the effect. */
@@ -208,18 +190,3 @@ const note: PerformEffect = async (occurrence: Occurrence, scope) => {
 };
 
 export const podEffects = { place, preempt, run, update, stop, note };
-
-/** What the pod keeps of the decision: little, since every record carries it. */
-function decisionOf(
-  { ranked, fitting, refused: first }: Choice,
-  refused: ReadonlyMap<string, Refusal>,
-): Decision {
-  const best = ranked.map(({ node, score }) => [node.name, Math.round(score)]);
-  const isAll = refused.size === 0;
-  return {
-    nodes: fitting.length + first.size,
-    fit: fitting.length,
-    scores: Object.fromEntries(best),
-    ...(!isAll && { refused: reasonsOf(refused.values()).slice(0, REASONS_KEPT) }),
-  };
-}
