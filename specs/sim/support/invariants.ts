@@ -1,6 +1,7 @@
 // What must hold in every simulation, whatever was lost, late or killed. Some of it is checked at every
 // commit, some when an order is obeyed or a write is acknowledged, the rest when all has healed. A check
 // never throws into the code it watches: it ends the simulation.
+import { isOutcomeOnly } from '../../../actors/kernel/history/changes.ts';
 import type { ActorRecord } from '../../../actors/kernel/store/record.ts';
 import type { ContainerStatus } from '../../../actors/node/ports/runtime.ts';
 import type { Acknowledged } from '../../../lab/sim/process.ts';
@@ -183,7 +184,9 @@ export class Invariants implements NodeWitness {
     );
     if (more === 0) return;
     const formerAt = this.log.get(Number(at.split('@')[1]))!;
-    const begun = this.log.get(formerAt.former)!.entry.createdAt;
+    let armed = this.log.get(formerAt.former)!;
+    while (isOutcomeOnly(armed.entry)) armed = this.log.get(armed.former)!;
+    const begun = armed.entry.createdAt;
     const { everyMs } = after.object.spec as { everyMs: number };
     const least = begun + everyMs - 2 * this.clocksDifferMs - 5_000;
     const passed = formerAt.entry.createdAt;
