@@ -1,6 +1,8 @@
 // What a command is: how it declares its arguments, and what it does. A command prints through its session,
 // throws what goes wrong, and knows nothing of the process around it.
+
 import type { Command } from 'commander';
+import type { AnyType } from '../schemas/any.ts';
 import type { Session } from './session.ts';
 
 /** Runs with parsed arguments; resolves to the exit code, or to nothing for 0. */
@@ -10,7 +12,7 @@ export type Action<Options> = (
   options: Options,
 ) => Promise<number> | Promise<void>;
 
-export interface CommandDefinition<Options = any> {
+export interface CommandDefinition<Options = AnyType> {
   /** Adds arguments, options and examples. */
   readonly declare: (command: Command) => void;
   readonly run: Action<Options>;

@@ -286,8 +286,5 @@ async function seenReady(view: View, nodes: readonly { agent: Agent }[]): Promis
 
 function isReady(view: View, node: string): boolean {
   const seen = view.get(keyOf({ plural: 'nodes', namespace: '', name: node }));
-  const status = seen?.record.object.status as
-    | { conditions?: { type: string; status: string }[] }
-    | undefined;
-  return isConditionTrue(status?.conditions, 'Ready');
+  return isConditionTrue(seen?.record.object.status?.conditions, 'Ready');
 }

@@ -3,8 +3,8 @@
 import { TroupeError } from '../schemas/errors.ts';
 
 /** Identity of an actor. Cluster-scoped kinds have the empty namespace. */
-export interface ActorId {
-  readonly plural: string;
+export interface ActorId<Plural extends string = string> {
+  readonly plural: Plural;
   readonly namespace: string;
   readonly name: string;
 }
@@ -43,8 +43,16 @@ let lastParsed: { readonly key: string; readonly id: ActorId } | undefined;
 /** One message asks many times for the key and shard of the same actor. */
 const last = { plural: '', namespace: '', name: '', key: '._._', hash: -1 };
 
+declare const PLURAL: unique symbol;
+/** A key whose type remembers its plural, so that a read by this key has the type of that kind. */
+export type ObjectKey<Plural extends string = string> = string & { readonly [PLURAL]?: Plural };
+
 /** `pods.default.web`, `nodes._.n1`. */
-export function keyOf({ plural, namespace, name }: ActorId): string {
+export function keyOf<Plural extends string>({
+  plural,
+  namespace,
+  name,
+}: ActorId<Plural>): ObjectKey<NoInfer<Plural>> {
   if (name === last.name && namespace === last.namespace && plural === last.plural) return last.key;
   last.key = `${plural}.${toToken(namespace)}.${toToken(name)}`;
   last.plural = plural;

@@ -32,7 +32,7 @@ const configMap = struct(
   },
 );
 
-export const configMapKind: Kind = {
+export const configMapKind: Kind<'configmaps'> = {
   kind: 'ConfigMap',
   apiVersion: 'v1',
   plural: 'configmaps',

@@ -1,5 +1,6 @@
 // What is known about a kind of object. A kind is data: adding one means writing one such value and putting
 // it into the table in kinds.ts.
+import type { AnyType } from './any.ts';
 import type { Column } from './columns/column.ts';
 import type { JsonSchema } from './custom/json-schema.ts';
 import type { PrinterColumn } from './custom/printer-columns.ts';
@@ -7,11 +8,11 @@ import type { Findings } from './findings.ts';
 import type { KubeObject } from './object.ts';
 import type { Shape } from './shape.ts';
 
-export interface Kind {
+export interface Kind<Plural extends string = string> {
   readonly kind: string;
   readonly apiVersion: string;
   /** Names the kind in keys and subjects. For a custom kind it includes the group: `orders_example_dev`. */
-  readonly plural: string;
+  readonly plural: Plural;
   /** The plural in HTTP paths and on the command line, where it differs: `orders`. */
   readonly resource?: string;
   readonly singular: string;
@@ -19,7 +20,7 @@ export interface Kind {
   readonly namespaced: boolean;
   /** `all` puts the kind into `get all`. */
   readonly categories: readonly string[];
-  readonly codec: Shape<any>;
+  readonly codec: Shape<AnyType>;
   /** The columns of `get`. Default: `printerColumns`, or name and age. */
   readonly columns?: readonly Column[];
   readonly printerColumns?: readonly PrinterColumn[];
@@ -32,7 +33,7 @@ export interface Kind {
   /** The served versions, the preferred one first. Each further version of a built-in kind sets `resource`. */
   readonly versions?: readonly Kind[];
   /** Converts an object of another version to this one. Default: only `apiVersion` changes. */
-  readonly convert?: (object: any) => KubeObject;
+  readonly convert?: (object: AnyType) => KubeObject;
   /** Set by a host when a webhook converts the versions. `convert` then returns its object unchanged. */
   readonly convertAll?: ConvertAll;
   /** Maps a field of `selectableFields` to its path in the stored version. */
@@ -47,15 +48,15 @@ export interface Kind {
   /** Validates names of this kind. Default: a DNS subdomain. */
   readonly nameErrors?: (name: string) => readonly string[];
   /** Sets defaults in place, in the caller's decoded copy. */
-  readonly defaults?: (object: any) => any;
+  readonly defaults?: (object: AnyType) => AnyType;
   /** Reports values that are not allowed. Runs on decoded objects with defaults. */
-  readonly rules?: (object: any, findings: Findings) => void;
+  readonly rules?: (object: AnyType, findings: Findings) => void;
   /** Paths whose values never appear in errors, dead letters or Events. */
   readonly confidential?: readonly string[];
   /** Returns the object in a form that is safe to log; the input may be unvalidated. For confidential kinds. */
   readonly redact?: (object: KubeObject) => KubeObject;
   /** Reports changes that are not allowed. */
-  readonly updateRules?: (before: any, after: any, findings: Findings) => void;
+  readonly updateRules?: (before: AnyType, after: AnyType, findings: Findings) => void;
 }
 
 export type ConvertAll = (objects: readonly KubeObject[]) => Promise<KubeObject[]>;

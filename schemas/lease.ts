@@ -24,7 +24,7 @@ const leaseSpec = struct(
 
 export type Lease = KubeObject<t.TypeOf<typeof leaseSpec>>;
 
-export const leaseKind: Kind = {
+export const leaseKind: Kind<'leases'> = {
   kind: 'Lease',
   apiVersion: 'coordination.k8s.io/v1',
   plural: 'leases',

@@ -40,7 +40,7 @@ const ORDER = [
   ['default', 'default', 'default', 'max', 'max'],
 ] as const;
 
-export const limitRangeKind: Kind = {
+export const limitRangeKind: Kind<'limitranges'> = {
   kind: 'LimitRange',
   apiVersion: 'v1',
   plural: 'limitranges',

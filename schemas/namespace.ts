@@ -35,7 +35,7 @@ export type Namespace = KubeObject<t.TypeOf<typeof namespaceSpec>, t.TypeOf<type
 /** Every namespace has this label with its name, so that selectors can name it. */
 export const NAME_LABEL = 'kubernetes.io/metadata.name';
 
-export const namespaceKind: Kind = {
+export const namespaceKind: Kind<'namespaces'> = {
   kind: 'Namespace',
   apiVersion: 'v1',
   plural: 'namespaces',

@@ -10,11 +10,7 @@ export function orThrow<Value>(outcome: Either<TroupeError, Value>): Value {
 }
 
 /** Decodes a message of the conversation between actors; throws BAD_REQUEST naming `what`. */
-export function decodeOrThrow<Value>(
-  codec: t.Type<Value, any, unknown>,
-  value: unknown,
-  what: string,
-): Value {
+export function decodeOrThrow<Value>(codec: t.Decoder<unknown, Value>, value: unknown, what: string): Value {
   const outcome = codec.decode(value);
   if (!isLeft(outcome)) return outcome.right;
   const paths = new Set(

@@ -54,7 +54,7 @@ const priorityClass = struct(
   },
 );
 
-export const priorityClassKind: Kind = {
+export const priorityClassKind: Kind<'priorityclasses'> = {
   kind: 'PriorityClass',
   apiVersion: PRIORITY_API_VERSION,
   plural: 'priorityclasses',

@@ -43,7 +43,7 @@ const secret = struct(
   },
 );
 
-export const secretKind: Kind = {
+export const secretKind: Kind<'secrets'> = {
   kind: 'Secret',
   apiVersion: 'v1',
   plural: 'secrets',

@@ -1,7 +1,9 @@
 // Label selectors, in both forms Kubernetes has: the text of `-l` (`a in (x,y),!b,c!=d`) and the
 // LabelSelector object of specs. Both become a list of requirements that must all hold. Reading reports in
 // Kubernetes' words; matching never fails.
+
 import * as E from 'fp-ts/lib/Either.js';
+import type { Untyped } from './any.ts';
 import { TroupeError } from './errors.ts';
 import { causesText, Findings } from './findings.ts';
 import { labelValueErrors, qualifiedNameErrors } from './names.ts';
@@ -171,7 +173,7 @@ export function labelSelectorIn({
   spec,
 }: {
   kind?: string;
-  spec?: Record<string, any>;
+  spec?: Record<string, Untyped>;
 }): LabelSelector | undefined {
   return kind === 'ReplicationController' ? { matchLabels: spec?.selector } : spec?.selector;
 }

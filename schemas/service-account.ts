@@ -36,7 +36,7 @@ const serviceAccount = struct(
   },
 );
 
-export const serviceAccountKind: Kind = {
+export const serviceAccountKind: Kind<'serviceaccounts'> = {
   kind: 'ServiceAccount',
   apiVersion: 'v1',
   plural: 'serviceaccounts',

@@ -5,6 +5,7 @@
 // stand inside any other codec.
 
 import * as t from 'io-ts';
+import type { AnyType } from './any.ts';
 import { child, Findings } from './findings.ts';
 import { UNSUPPORTED_FIELDS, type Unsupported } from './unsupported-fields.ts';
 
@@ -48,7 +49,7 @@ export class Shape<A> extends t.Type<A, A, unknown> {
   }
 }
 
-export type AnyShape = Shape<any>;
+export type AnyShape = Shape<AnyType>;
 export type Fields = Readonly<Record<string, AnyShape>>;
 type Flat<T> = { [K in keyof T]: T[K] };
 type StructOf<R extends Fields, O extends Fields> = Flat<

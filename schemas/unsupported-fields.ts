@@ -1,10 +1,11 @@
 // Fields that the API stores but Troupe does not honour. Decoding one that is set adds a warning to the response.
 // specs/unit/schemas/unsupported-fields.spec.ts fails for a field that is neither listed here nor read anywhere.
+import type { AnyType } from './any.ts';
 
 export interface Unsupported {
   readonly warning: string;
   /** Whether this decoded value asks for the missing feature. */
-  readonly isUsed: (value: any) => boolean;
+  readonly isUsed: (value: AnyType) => boolean;
 }
 
 const isSet = (value: unknown): boolean =>

@@ -1,12 +1,14 @@
 // The rules of an aggregated ClusterRole.
+
 import type { PolicyRule, Role } from '../../schemas/access/rbac.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { matches, selectorOf } from '../../schemas/selector.ts';
 import { summarize } from '../kernel/dispatch/view-index.ts';
 import type { View } from '../kernel/store/view.ts';
+import type { ViewEntry } from '../kernel/store/view-entry.ts';
 
-export const roleIn = summarize(({ record }) => {
-  const { metadata, rules, aggregationRule } = record.object as Role;
+export const roleIn = summarize(({ record }: ViewEntry<Role>) => {
+  const { metadata, rules, aggregationRule } = record.object;
   return { name: metadata.name, labels: metadata.labels, rules, aggregationRule };
 });
 

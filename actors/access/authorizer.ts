@@ -24,8 +24,8 @@ export interface Grant {
 const termOf = (namespace: string, kind: string, name: string) =>
   `${kind}/${namespace.length}/${namespace}/${name}`;
 
-function subjectTerms({ record }: ViewEntry): string[] {
-  const { subjects = [], metadata } = record.object as RoleBinding;
+function subjectTerms({ record }: ViewEntry<RoleBinding>): string[] {
+  const { subjects = [], metadata } = record.object;
   const { namespace: own = '' } = metadata;
   return subjects.map(({ kind, name, namespace }) =>
     kind === 'ServiceAccount'
@@ -36,9 +36,9 @@ function subjectTerms({ record }: ViewEntry): string[] {
 
 const clusterBindings = new ViewIndex('clusterrolebindings', subjectTerms);
 const bindings = new ViewIndex('rolebindings', subjectTerms);
-const rulesIn = summarize(({ record }) => (record.object as Role).rules ?? []);
-const bindingIn = summarize(({ record }) => {
-  const { kind, metadata, roleRef } = record.object as RoleBinding;
+const rulesIn = summarize(({ record }: ViewEntry<Role>) => record.object.rules ?? []);
+const bindingIn = summarize(({ record }: ViewEntry<RoleBinding>) => {
+  const { kind, metadata, roleRef } = record.object;
   const name = [metadata.name, metadata.namespace].filter(Boolean).join('/');
   return { roleRef, source: `${kind} "${name}" of ${roleRef.kind} "${roleRef.name}"` };
 });

@@ -1,5 +1,5 @@
 // The LimitRange kind. At admission it gives containers default resources and checks pods and claims against bounds.
-import { type LimitRangeItem, limitRangeKind, type LimitRange as Stored } from '../../schemas/limit-range.ts';
+import { type LimitRangeItem, limitRangeKind } from '../../schemas/limit-range.ts';
 import type { Container } from '../../schemas/pod/container.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { compareQuantities, nanosOf } from '../../schemas/quantity.ts';
@@ -36,7 +36,7 @@ export const LimitRange = defineKind({
 
 function itemsFor({ id }: AdmissionRequest, { view }: AdmissionHost): LimitRangeItem[] {
   return sortedEntriesIn(view, 'limitranges', id.namespace).flatMap(
-    ({ record }) => (record.object as Stored).spec?.limits ?? [],
+    ({ record }) => record.object.spec?.limits ?? [],
   );
 }
 

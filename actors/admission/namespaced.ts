@@ -2,17 +2,25 @@
 import { idOfKey } from '../../messaging/identity.ts';
 import { ViewIndex } from '../kernel/dispatch/view-index.ts';
 import type { View } from '../kernel/store/view.ts';
-import type { ViewEntry } from '../kernel/store/view-entry.ts';
+import type { EntryOf } from '../kernel/store/view-entry.ts';
 
 const indexes = new Map<string, ViewIndex>();
 
-export function entriesIn(view: View, plural: string, namespace: string): ViewEntry[] {
+export function entriesIn<Plural extends string>(
+  view: View,
+  plural: Plural,
+  namespace: string,
+): EntryOf<Plural>[] {
   if (view.count(plural) === 0) return [];
   if (!indexes.has(plural)) indexes.set(plural, new ViewIndex(plural, ({ key }) => [idOfKey(key).namespace]));
-  return [...indexes.get(plural)!.get(view, namespace).values()];
+  return [...indexes.get(plural)!.get(view, namespace).values()] as EntryOf<Plural>[];
 }
 
 /** In the order of their names, which is the same on every host. */
-export function sortedEntriesIn(view: View, plural: string, namespace: string): ViewEntry[] {
+export function sortedEntriesIn<Plural extends string>(
+  view: View,
+  plural: Plural,
+  namespace: string,
+): EntryOf<Plural>[] {
   return entriesIn(view, plural, namespace).sort((a, b) => (a.key < b.key ? -1 : 1));
 }

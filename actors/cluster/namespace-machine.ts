@@ -3,11 +3,11 @@
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../schemas/back-off.ts';
-import type { KubeObject } from '../../schemas/object.ts';
+import type { Namespace } from '../../schemas/namespace.ts';
 import { effect, kernelEffects, machineTypes } from '../kernel/registry/machine-types.ts';
 
 export interface NamespaceContext {
-  readonly object: KubeObject;
+  readonly object: Namespace;
   /** Rounds of asking what is in it to end. */
   readonly rounds?: number;
 }

@@ -11,7 +11,7 @@ const RESOURCES = ['capacity', 'allocatable'] as const;
 
 /** The status without what the agent reports. */
 export function clientStatusOf({ object, described }: NodeContext): NodeStatus | undefined {
-  const status = object.status as NodeStatus | undefined;
+  const status = object.status;
   if (!status || !described) return status;
   const reported = described as NodeStatus;
   const conditions = status.conditions?.filter(

@@ -6,7 +6,6 @@ import type { Bucket } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { networkOf, overlaps, rangesOf } from '../../schemas/ipv4-range.ts';
-import type { Pod } from '../../schemas/pod/kind.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../kernel/registry/definition.ts';
 import { type Kept, keptRecord, readKept, writeKept } from '../kernel/store/kept.ts';
 import type { View } from '../kernel/store/view.ts';
@@ -97,7 +96,7 @@ function* spread(ranges: string[], { uid }: EffectScope): Iterable<string> {
 function placesOfPods({ view }: EffectScope): ReadonlySet<string> {
   const places = new Set<string>();
   for (const { record } of view.all('pods')) {
-    const { spec, status } = record.object as Pod;
+    const { spec, status } = record.object;
     const place = status?.podIP ? networkOf(`${status.podIP}/${NODE_PREFIX}`) : spec?.nodeName;
     if (place) places.add(place);
   }

@@ -2,7 +2,7 @@
 // long as its heartbeat is heard. It never touches the world.
 
 import { assign, setup } from 'xstate';
-import type { NodeStatus } from '../../schemas/node.ts';
+import type { Node, NodeStatus } from '../../schemas/node.ts';
 import { readinessIn } from '../../schemas/node-state.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Held } from '../../schemas/protocols/node-holder.ts';
@@ -17,7 +17,7 @@ import { withTaints } from './taints.ts';
 import { withTopology } from './topology.ts';
 
 export interface NodeContext extends Held {
-  readonly object: KubeObject;
+  readonly object: Node;
   readonly described?: Readonly<Record<string, unknown>>;
   readonly clientStatus?: NodeStatus;
   /** Ranges that the machine already has routes for, of no use to pods. */
@@ -188,6 +188,6 @@ export const nodeMachine = setup({
   },
 });
 
-function cidrOf(node: KubeObject): string {
-  return (node.spec as { podCIDR?: string } | undefined)?.podCIDR ?? '';
+function cidrOf(node: Node): string {
+  return node.spec?.podCIDR ?? '';
 }

@@ -1,7 +1,6 @@
 // The Pod actor: its machine, events, effects and status tied together for the kernel.
-
 import { TroupeError } from '../../schemas/errors.ts';
-import { podKind } from '../../schemas/pod/kind.ts';
+import { type Pod as PodObject, podKind } from '../../schemas/pod/kind.ts';
 import type { NodeReported, ReportAnswer } from '../../schemas/protocols/node.ts';
 import { admitPriority } from '../admission/priority/admission.ts';
 import { defineKind } from '../kernel/registry/define-kind.ts';
@@ -26,7 +25,9 @@ export const Pod = defineKind({
   effects: podEffects,
   status: podStatus,
   answer: (event, record) =>
-    event.type === 'node.reported' ? answerReport(event as unknown as NodeReported, record) : undefined,
+    event.type === 'node.reported'
+      ? answerReport(event as unknown as NodeReported, record as ActorRecord<PodObject>)
+      : undefined,
   absent: (event) => {
     if (event.type !== 'node.reported') throw new TroupeError('NOT_FOUND', 'no such pod');
     return { accepted: false, unknown: true } satisfies ReportAnswer;
@@ -48,9 +49,11 @@ export const Pod = defineKind({
  * whose counter is behind is not news; the node is told how far we are, since its clock may have been set
  * back.
  */
-function answerReport({ uid, node, counter }: NodeReported, { object, actor }: ActorRecord): ReportAnswer {
-  const { nodeName } = object.spec as { nodeName?: string };
-  const known = uid === object.metadata.uid && node === nodeName;
+function answerReport(
+  { uid, node, counter }: NodeReported,
+  { object, actor }: ActorRecord<PodObject>,
+): ReportAnswer {
+  const known = uid === object.metadata.uid && node === object.spec?.nodeName;
   const taken = Number(actor.context.counter ?? 0);
   return counter < taken
     ? { accepted: false, unknown: !known, counter: taken }

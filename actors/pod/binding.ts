@@ -1,7 +1,8 @@
 // What a pod's actor keeps when it is placed, and what it forgets when it is not where it was bound any more.
 // Pure.
+
 import { backOff } from '../../schemas/back-off.ts';
-import type { KubeObject } from '../../schemas/object.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
 import type { PodEvent } from './events.ts';
 import { nodeOf } from './known.ts';
@@ -15,7 +16,7 @@ const NOT_THERE = { reported: undefined, ready: undefined, scheduledAt: undefine
 
 /** A node has promised to take it. */
 export function boundTo(context: PodContext, { node, at, decision }: Granted): Partial<PodContext> {
-  const object = { ...context.object, spec: { ...context.object.spec, nodeName: node } };
+  const object = { ...context.object, spec: { ...context.object.spec!, nodeName: node } };
   const counter = context.counted === node ? context.counter : 0;
   const pinned = nodeOf(context.object) !== '';
   const why = { unplaced: undefined, unplacedAt: undefined, asked: undefined, helpedBy: undefined, decision };
@@ -71,7 +72,7 @@ export function backOffMs({
   return backOff(Math.max(attempts - 1, 0), 1_000, mostMs);
 }
 
-function withoutNode(object: KubeObject): KubeObject {
-  const { nodeName: _node, ...spec } = object.spec as Record<string, unknown>;
+function withoutNode(object: Pod): Pod {
+  const { nodeName: _node, ...spec } = object.spec!;
   return { ...object, spec };
 }

@@ -6,11 +6,11 @@
 // came after it are not its business: their pods look for themselves. So of two that break a rule together
 // exactly one leaves, without a lock and without a word between the hosts
 // (docs/decisions/0007-scheduling-conflicts.md).
+
 import { keyOf } from '../../messaging/identity.ts';
 import type { Bucket, Clock } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
-import type { KubeObject } from '../../schemas/object.ts';
-import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';
 import { decodeRecord } from '../kernel/store/record.ts';
 import { hasVolumes } from './claims-bound.ts';
@@ -49,7 +49,11 @@ export type Standing =
  * Whether a pod that is bound may stay where it is, asked for one of its orders to run. Errors: `TIMEOUT` when this
  * host does not see its binding.
  */
-export async function standingOf(scope: EffectScope, nodeName: string, order?: string): Promise<Standing> {
+export async function standingOf(
+  scope: EffectScope<Pod>,
+  nodeName: string,
+  order?: string,
+): Promise<Standing> {
   await scope.view.reach(scope.fence, SEEN_WITHIN_MS);
   for (let look = 1; ; look += 1) {
     const isComplete = await hasVolumes(scope, nodeName);
@@ -59,7 +63,7 @@ export async function standingOf(scope: EffectScope, nodeName: string, order?: s
   }
 }
 
-async function byRules(scope: EffectScope, nodeName: string, order?: string): Promise<Standing> {
+async function byRules(scope: EffectScope<Pod>, nodeName: string, order?: string): Promise<Standing> {
   const { view, object } = scope;
   const table = nodeTableOf(view);
   if (!hasRules(object) && !isRuled(table)) return { verdict: 'stays' };
@@ -112,8 +116,8 @@ function isRightAnyway(wanted: Wanted, table: NodeTable, self: Placed, nodeName:
   return later.length === 0 || broken(wanted, table, [self, ...later], nodeName) === undefined;
 }
 
-function hasRules({ spec }: KubeObject): boolean {
-  const { affinity, topologySpreadConstraints = [], volumes = [] } = (spec ?? {}) as Partial<PodSpec>;
+function hasRules({ spec }: Pod): boolean {
+  const { affinity, topologySpreadConstraints = [], volumes = [] } = spec ?? {};
   const usesClaims = volumes.some((one) => one.persistentVolumeClaim ?? one.ephemeral);
   return affinity !== undefined || topologySpreadConstraints.length > 0 || usesClaims;
 }
@@ -142,7 +146,7 @@ function isUncertain(wanted: Wanted, table: NodeTable, away: readonly Placed[], 
 }
 
 /** Those that are leaving, and those that were bound later than this pod. */
-async function absentees(scope: EffectScope, wanted: Wanted, self: Placed): Promise<Placed[]> {
+async function absentees(scope: EffectScope<Pod>, wanted: Wanted, self: Placed): Promise<Placed[]> {
   const table = nodeTableOf(scope.view);
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
   const mine = await boundAt(bucket, self);

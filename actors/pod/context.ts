@@ -1,11 +1,11 @@
 // What a Pod actor stores besides its state.
-import type { KubeObject } from '../../schemas/object.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import type { NodeSeen } from './disruption.ts';
 import type { Decision } from './events.ts';
 import type { Condition, ReportedStatus } from './status.ts';
 
 export interface PodContext {
-  readonly object: KubeObject;
+  readonly object: Pod;
   /** Failed attempts in a row, of whatever the state tries. */
   readonly attempts: number;
   /** The last status the node reported, and its counter. */

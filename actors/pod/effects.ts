@@ -2,9 +2,9 @@
 // run, update and stop the pod. Each is idempotent. Nodes and victims are chosen by functions of the view
 // (scheduling/attempt.ts, preemption.ts), and bound-first.ts checks a stored binding with the same filters. The results
 // are events: only the machine binds, unbinds or nominates the pod.
-
 import { idOfKey } from '../../messaging/identity.ts';
 import { hasCode } from '../../schemas/errors.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Accepted, OfferAnswer } from '../../schemas/protocols/node.ts';
 import { matches } from '../../schemas/selector.ts';
 import { entriesIn } from '../admission/namespaced.ts';
@@ -30,7 +30,7 @@ const ORDER_MS = 5_000;
 const WAITING_ORDERS = 3;
 const STAYS: Standing = { verdict: 'stays' };
 
-const place: PerformEffect = async (_params, scope) => {
+const place: PerformEffect<Pod> = async (_params, scope) => {
   if (heldBecause(scope.object)) return { type: 'pod.held' };
   const table = nodeTableOf(scope.view);
   const wanted = wantedOf(scope.object);
@@ -65,7 +65,7 @@ const place: PerformEffect = async (_params, scope) => {
 };
 
 /** False if the view does not show the pod's own commit in time. The state's timer then repeats the effect. */
-async function viewCatchesUp({ view, fence }: EffectScope): Promise<boolean> {
+async function viewCatchesUp({ view, fence }: EffectScope<Pod>): Promise<boolean> {
   try {
     await view.reach(fence);
     return true;
@@ -75,11 +75,11 @@ async function viewCatchesUp({ view, fence }: EffectScope): Promise<boolean> {
   }
 }
 
-const preempt: PerformEffect = async ({ attempts }: { attempts: number }, scope) => {
+const preempt: PerformEffect<Pod> = async ({ attempts }: { attempts: number }, scope) => {
   const wanted = wantedOf(scope.object);
   if (wanted.nominated === undefined || !(await viewCatchesUp(scope))) return undefined;
   const victims = confirmedVictims(wanted, nodeTableOf(scope.view), attempts);
-  const { schedulerName = 'default-scheduler' } = (scope.object.spec ?? {}) as { schedulerName?: string };
+  const { schedulerName = 'default-scheduler' } = scope.object.spec ?? {};
   const message = `${schedulerName}: preempting to accommodate a higher priority pod`;
   await Promise.all(
     victims.map(async ({ key, uid }) => {
@@ -95,7 +95,7 @@ const preempt: PerformEffect = async ({ attempts }: { attempts: number }, scope)
 };
 
 /** Resolves to all that the node has against it; to nothing when it has promised. */
-async function offer(scope: EffectScope, node: Candidate, wanted: Wanted): Promise<readonly string[]> {
+async function offer(scope: EffectScope<Pod>, node: Candidate, wanted: Wanted): Promise<readonly string[]> {
   const { uid, requests, labels, rules } = wanted;
   const { namespace, name } = scope.self;
   const repels = repelledOn(rules, node.labels, ({ set }) => namespacesIn(scope.view, set));
@@ -134,7 +134,7 @@ interface RunParams {
   readonly attempts: number;
 }
 
-const run: PerformEffect = async ({ node, order, isPinned, attempts }: RunParams, scope) => {
+const run: PerformEffect<Pod> = async ({ node, order, isPinned, attempts }: RunParams, scope) => {
   try {
     const standing = isPinned ? STAYS : await standingOf(scope, node, order);
     if (standing.verdict === 'leaves') {
@@ -161,7 +161,7 @@ const run: PerformEffect = async ({ node, order, isPinned, attempts }: RunParams
 };
 
 /** Sends the changed spec of a running pod to its node. The machine repeats it until the node reports it. */
-const update: PerformEffect = async ({ node }: { node: string }, scope) => {
+const update: PerformEffect<Pod> = async ({ node }: { node: string }, scope) => {
   try {
     await scope.askNode(node, 'run', { pod: scope.object, fence: scope.fence }, { withinMs: ORDER_MS });
   } catch (error) {
@@ -170,7 +170,7 @@ const update: PerformEffect = async ({ node }: { node: string }, scope) => {
   return undefined;
 };
 
-const stop: PerformEffect = async (params: { node: string }, scope) => {
+const stop: PerformEffect<Pod> = async (params: { node: string }, scope) => {
   const { uid, fence, object } = scope;
   const { namespace, name } = scope.self;
   const graceSeconds = object.metadata.deletionGracePeriodSeconds ?? 30;
@@ -184,7 +184,7 @@ const stop: PerformEffect = async (params: { node: string }, scope) => {
   }
 };
 
-const note: PerformEffect = async (occurrence: Occurrence, scope) => {
+const note: PerformEffect<Pod> = async (occurrence: Occurrence, scope) => {
   scope.note(occurrence);
   return undefined;
 };

@@ -4,6 +4,7 @@
 import { findCondition } from '../../schemas/conditions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { awaitsOtherScheduler } from './held.ts';
@@ -21,7 +22,7 @@ const OWN: ReadonlySet<string> = new Set([
 ]);
 
 const isForeign = ({ type }: Condition, pod: KubeObject) =>
-  !OWN.has(type) || (type === 'PodScheduled' && awaitsOtherScheduler(pod));
+  !OWN.has(type) || (type === 'PodScheduled' && awaitsOtherScheduler(pod as Pod));
 
 const conditionsIn = ({ status }: KubeObject): readonly Condition[] =>
   (status as ReportedStatus | undefined)?.conditions ?? [];
@@ -62,12 +63,12 @@ export function foreignConditions(object: KubeObject, known: readonly Condition[
 
 /** The pod's own Ready: the containers' readiness, unless a gate says no. Undefined while nothing was reported. */
 export function readyOf(
-  object: KubeObject,
+  object: Pod,
   reported: ReportedStatus | undefined,
   foreign: readonly Condition[],
 ): Condition | undefined {
   const ready = findCondition(reported?.conditions, 'Ready');
-  const { readinessGates = [] } = (object.spec ?? {}) as { readinessGates?: { conditionType: string }[] };
+  const { readinessGates = [] } = object.spec ?? {};
   if (ready?.status !== 'True' || readinessGates.length === 0) return ready;
   const sentences = readinessGates.flatMap(({ conditionType }) => {
     const gate = findCondition(foreign, conditionType);

@@ -1,8 +1,8 @@
 // What a pod's actor knows after a word of its node, of its users, or about its node: the report, and whether
 // the pod is ready by its containers, its gates and the machine it runs on. Pure.
 
-import type { KubeObject } from '../../schemas/object.ts';
 import type { Toleration } from '../../schemas/pod/affinity.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { kernelEffect } from '../kernel/registry/machine-types.ts';
 import { BY_TAINT, leavesAt, type NodeNow, readyOn, seenOf } from './disruption.ts';
@@ -14,12 +14,12 @@ import { type Condition, factOf, type ReportedStatus } from './status.ts';
 export type Reported = Extract<PodEvent, { type: 'node.reported' }>;
 
 /** From the pod's own node, which has not heard that the pod is to end: it was off, or cut off. */
-export function isUntold(object: KubeObject, { uid, node, gone, ending }: Reported): boolean {
+export function isUntold(object: Pod, { uid, node, gone, ending }: Reported): boolean {
   return uid === object.metadata.uid && node === nodeOf(object) && !gone && ending === false;
 }
 
-export function nodeOf(object: KubeObject): string {
-  return (object.spec as { nodeName?: string } | undefined)?.nodeName ?? '';
+export function nodeOf(object: Pod): string {
+  return object.spec?.nodeName ?? '';
 }
 
 type Known = Pick<PodContext, 'reported' | 'ready'>;
@@ -65,8 +65,8 @@ export function leaving({ object, node }: PodContext): number | undefined {
   return leavesAt(node, tolerationsOf(object));
 }
 
-function tolerationsOf({ spec }: KubeObject): readonly Toleration[] | undefined {
-  return (spec as { tolerations?: Toleration[] } | undefined)?.tolerations;
+function tolerationsOf({ spec }: Pod): readonly Toleration[] | undefined {
+  return spec?.tolerations;
 }
 
 export function isEnding({ object }: PodContext): boolean {

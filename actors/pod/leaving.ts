@@ -1,5 +1,7 @@
 // What is noted of a pod that is made to leave.
+
 import type { KubeObject } from '../../schemas/object.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import { nodeOf } from './known.ts';
 
 export function noted({ metadata: { namespace, name } }: KubeObject, words: string) {
@@ -7,7 +9,7 @@ export function noted({ metadata: { namespace, name } }: KubeObject, words: stri
   return { type: 'note', params: { type: 'Normal', reason: 'TaintManagerEviction', message } } as const;
 }
 
-export function preempted(object: KubeObject, by = '') {
+export function preempted(object: Pod, by = '') {
   const message = `Preempted by pod ${by} on node ${nodeOf(object)}`;
   return { type: 'note', params: { type: 'Normal', reason: 'Preempted', message } } as const;
 }

@@ -2,15 +2,16 @@
 // when it is deleted. It never touches the world; what a state wants is asked for on entry and again after a
 // named delay.
 
-import { and, assign, cancel, enqueueActions, raise, setup } from 'xstate';
+import { and, assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../schemas/back-off.ts';
-import type { KubeObject } from '../../schemas/object.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import { withEnd } from '../kernel/api/verbs.ts';
-import { effect, eventOf, kernelEffect, kernelEffects } from '../kernel/registry/machine-types.ts';
+import { effect, eventOf, kernelEffect, kernelEffects, ownEffect } from '../kernel/registry/machine-types.ts';
 import { boundTo, failedScheduling, leftBehind, refusedBy, replaceMs, unplacedAfter } from './binding.ts';
 import type { PodContext } from './context.ts';
-import { BY_GARBAGE_COLLECTION, disruptionOf, ORPHAN_MS, PREEMPTED } from './disruption.ts';
+import { armEviction, armOrphan, armUpdate } from './deadlines.ts';
+import { BY_GARBAGE_COLLECTION, disruptionOf, PREEMPTED } from './disruption.ts';
 import type { PodEvent } from './events.ts';
 import { heldBecause } from './held.ts';
 import {
@@ -30,28 +31,8 @@ import { isEnded, type ReportedStatus } from './status.ts';
 
 export type { PodContext };
 
-const UPDATE_RETRY_MS = 5_000;
-
 const grow = (firstMs: number, mostMs: number) => (arg: { context: PodContext }) =>
   backOff(arg.context.attempts, firstMs, mostMs);
-
-type Enqueue = any;
-
-/** Sets the deadline by which the taints of its node drive the pod away; undefined: there is none. */
-function armEviction(leavesAt: number | undefined, at: number, enqueue: Enqueue): void {
-  enqueue(cancel('eviction.due'));
-  if (leavesAt !== undefined) enqueue(due('eviction.due', Math.max(0, leavesAt - at)));
-}
-
-function armOrphan(before: PodContext, after: PodContext, enqueue: Enqueue): void {
-  const isGone = after.node?.exists === false;
-  if (isGone === (before.node?.exists === false)) return;
-  enqueue(isGone ? due('orphan.due', ORPHAN_MS) : cancel('orphan.due'));
-}
-
-/** A deadline that belongs to no state of its own: its event bears its name. */
-const due = (type: 'eviction.due' | 'orphan.due' | 'update.due', delay: number) =>
-  raise({ type }, { id: type, delay });
 
 /** The ways of a pod that is made to leave: its node ends it in good order, or it goes at once. */
 const LEAVE = [
@@ -74,8 +55,8 @@ export const podMachine = setup({
     update: effect<{ node: string }>(),
     ...kernelEffects,
     syncSpec: enqueueActions(({ context, enqueue }) => {
-      enqueue({ type: 'update', params: { node: nodeOf(context.object) } } as never);
-      enqueue(due('update.due', UPDATE_RETRY_MS) as never);
+      enqueue(ownEffect({ type: 'update', params: { node: nodeOf(context.object) } }));
+      armUpdate(enqueue);
     }),
     takeNode: enqueueActions(({ context, event, enqueue }) => {
       const after = { ...context, ...nodeAfter(context, eventOf(event, 'node.state'), event.at) };
@@ -191,7 +172,7 @@ export const podMachine = setup({
   },
 }).createMachine({
   id: 'pod',
-  context: { object: {} as KubeObject, attempts: 0, counter: 0 },
+  context: { object: {} as Pod, attempts: 0, counter: 0 },
   initial: 'placing',
   on: {
     'object.statusChanged': { actions: ['announceForeign', 'keepForeign'] },

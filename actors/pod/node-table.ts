@@ -2,14 +2,16 @@
 // listed. It may be a little behind; the node's own answer to an offer corrects it.
 
 import { hashOf, idOfKey, keyOf } from '../../messaging/identity.ts';
-import type { NodeCondition } from '../../schemas/node.ts';
-import type { KubeObject } from '../../schemas/object.ts';
+import type { Node } from '../../schemas/node.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
+import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import { bytesOf, cpuMillis, parseQuantity } from '../../schemas/quantity.ts';
 import { sameJson } from '../../schemas/same-json.ts';
 import type { ActorRecord } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
+import { isChangeOf } from '../kernel/store/view-entry.ts';
 import { type StorageTable, storageTableOf, type User } from '../volume/table.ts';
 import type { PodContext } from './context.ts';
 import { isNominated, Nominations, nominatedOf } from './nominations.ts';
@@ -21,9 +23,8 @@ import type { Stir } from './scheduling/queue/stirs.ts';
 import { rulesOf } from './scheduling/rules.ts';
 import type { Candidate, Labels, Nominated, Placed, RuledPods, Scene } from './scheduling/scene.ts';
 import { ServiceSelectors } from './scheduling/service-selectors.ts';
-import { effectiveTaints, keepsAway, type Taint } from './scheduling/taints.ts';
+import { effectiveTaints, keepsAway } from './scheduling/taints.ts';
 import { type Wanted, wantedOf } from './scheduling/wanted.ts';
-import { isEnded, type ReportedStatus } from './status.ts';
 
 const tables = new WeakMap<View, NodeTable>();
 
@@ -162,9 +163,10 @@ export class NodeTable implements Scene {
     return !isNewest && this.view.revision >= fence;
   }
 
-  private take({ key, now, revision }: Change): void {
-    if (key.startsWith('pods.')) this.takePod(key, now?.record, revision);
-    else if (key.startsWith('nodes.')) this.takeNode(key, now?.record.object);
+  private take(change: Change): void {
+    const { key, now, revision } = change;
+    if (isChangeOf(change, 'pods')) this.takePod(key, change.now?.record, revision);
+    else if (isChangeOf(change, 'nodes')) this.takeNode(key, change.now?.record.object);
     else if (key.startsWith('services.')) this.services.set(key, now?.record.object);
     else if (STORAGE.some((plural) => key.startsWith(`${plural}.`))) this.stir({ help: 'volumes' });
     else {
@@ -185,7 +187,7 @@ export class NodeTable implements Scene {
     if (nodes.length > 0) this.stir({ help: 'pods' });
   }
 
-  private takeNode(key: string, node: KubeObject | undefined): void {
+  private takeNode(key: string, node: Node | undefined): void {
     const before = this.candidates.get(key);
     for (const name of before?.images.keys() ?? []) this.countImage(name, -1);
     if (!node) {
@@ -206,7 +208,7 @@ export class NodeTable implements Scene {
     else this.images.delete(name);
   }
 
-  private takePod(key: string, record: ActorRecord | undefined, revision: number): void {
+  private takePod(key: string, record: ActorRecord<Pod> | undefined, revision: number): void {
     this.takeNominated(key, record, revision);
     const before = this.placed.get(key);
     const after = record && this.placedIn(key, record, revision, before);
@@ -224,7 +226,7 @@ export class NodeTable implements Scene {
 
   private placedIn(
     key: string,
-    { object, actor }: ActorRecord,
+    { object, actor }: ActorRecord<Pod>,
     revision: number,
     before: Placed | undefined,
   ): Placed | undefined {
@@ -258,20 +260,20 @@ function countsAlike(before: Placed, after: Placed): boolean {
 }
 
 /** An ended or unbound pod uses nothing. */
-function nodeOfLiving({ spec, status }: KubeObject): string | undefined {
-  const { nodeName } = (spec ?? {}) as { nodeName?: string };
-  return nodeName && !isEnded((status ?? {}) as ReportedStatus) ? nodeName : undefined;
+function nodeOfLiving({ spec, status }: Pod): string | undefined {
+  const nodeName = spec?.nodeName;
+  return nodeName && !isTerminalPhase(status?.phase) ? nodeName : undefined;
 }
 
 function placedOf(
   key: string,
-  pod: KubeObject,
+  pod: Pod,
   node: string,
   placed: PlacedPods,
 ): Omit<Placed, 'boundAt' | 'standing'> {
   const { uid = '', namespace = '', labels = NO_LABELS, deletionTimestamp } = pod.metadata;
   const spec = (pod.spec ?? {}) as PodSpec;
-  const { startTime = '' } = (pod.status ?? {}) as { startTime?: string };
+  const { startTime = '' } = pod.status ?? {};
   const rules = spec.affinity && placed.shared(rulesOf(spec, { namespace, labels }));
   return {
     key,
@@ -295,13 +297,9 @@ function amount(text: string | undefined, read: (text: string) => number): numbe
 
 const COMMON = new Set(['cpu', 'memory', 'pods', 'ephemeral-storage']);
 
-function candidateOf(node: KubeObject): Omit<Candidate, 'used'> {
-  const spec = (node.spec ?? {}) as { unschedulable?: boolean; taints?: Taint[] };
-  const status = (node.status ?? {}) as {
-    allocatable?: Record<string, string>;
-    conditions?: NodeCondition[];
-    images?: { names?: string[]; sizeBytes?: number }[];
-  };
+function candidateOf(node: Node): Omit<Candidate, 'used'> {
+  const spec = node.spec ?? {};
+  const status = node.status ?? {};
   const { cpu, memory, pods, 'ephemeral-storage': storage } = status.allocatable ?? {};
   const extended = Object.entries(status.allocatable ?? {}).filter(([name]) => !COMMON.has(name));
   const taints = effectiveTaints(spec.taints ?? [], status.conditions ?? []);

@@ -1,9 +1,9 @@
 // What a Pod reconciles: the health of its node, the claims of its ephemeral volumes, its turn in the queue of
 // unschedulable pods, and its garbage collection. A running pod on a healthy node gets no reconcile message.
+
 import type { AnyEventObject } from 'xstate';
 import { keyOf } from '../../messaging/identity.ts';
-import { nodeKind } from '../../schemas/node.ts';
-import type { NodeConditionState } from '../../schemas/node-state.ts';
+import { type Node, nodeKind } from '../../schemas/node.ts';
 import { expelling, readinessIn, taintsIn } from '../../schemas/node-state.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { sameJson } from '../../schemas/same-json.ts';
@@ -30,8 +30,8 @@ type Health = Omit<NodeState, 'type' | 'node'>;
 const HEALTHY: Health = { exists: true, ready: true, taints: [] };
 const DELETED: Health = { exists: false, ready: false, taints: [] };
 
-const healthOf = summarize(({ record: { object } }): Health => {
-  const { conditions = [] } = (object.status ?? {}) as { conditions?: readonly NodeConditionState[] };
+const healthOf = summarize(({ record: { object } }: ViewEntry<Node>): Health => {
+  const { conditions = [] } = object.status ?? {};
   return { exists: true, ready: readinessIn(conditions) === 'True', taints: expelling(taintsIn(object)) };
 });
 

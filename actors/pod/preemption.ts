@@ -1,7 +1,5 @@
 // Plans a preemption from this host's view, and confirms it before any victim is evicted. Hosts plan concurrently, so
 // the order in which nominations are stored decides between them (docs/decisions/0007-scheduling-conflicts.md).
-import type { BudgetStatus } from '../../schemas/disruption-budget.ts';
-import type { LabelSelector } from '../../schemas/references.ts';
 import type { View } from '../kernel/store/view.ts';
 import type { NodeTable } from './node-table.ts';
 import { aheadOf, nominationOf } from './scheduling/nominated.ts';
@@ -64,8 +62,8 @@ export function confirmedVictims(pod: Wanted, table: NodeTable, attempts: number
 
 export function budgetsOf(view: View): Budget[] {
   return [...view.all('poddisruptionbudgets')].map(({ record: { object } }) => {
-    const { selector } = (object.spec ?? {}) as { selector?: LabelSelector };
-    const { disruptionsAllowed = 0 } = (object.status ?? {}) as BudgetStatus;
+    const { selector } = object.spec ?? {};
+    const { disruptionsAllowed = 0 } = object.status ?? {};
     const pods = podSet({
       namespaces: [object.metadata.namespace ?? ''],
       namespaceSelector: undefined,

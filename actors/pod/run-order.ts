@@ -1,20 +1,21 @@
 // The `run` message that a pod sends to its node.
+
 import { keyOf } from '../../messaging/identity.ts';
-import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import { DEFAULT_ACCOUNT } from '../../schemas/service-account.ts';
 import { accountOf, splitAutomount } from '../access/service-account/automount.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';
 
 /** The token volume is a separate field: simulated nodes skip it, and agents of 0.1.0 would refuse the pod. */
-export function runOrder({ object, fence }: EffectScope): object {
-  const split = splitAutomount(object.spec as PodSpec);
+export function runOrder({ object, fence }: EffectScope<Pod>): object {
+  const split = splitAutomount(object.spec!);
   if (!split) return { pod: object, fence };
   return { pod: Object.assign({}, object, { spec: split.spec }), fence, automount: split.automount };
 }
 
 /** Nobody sees the API's warning when a controller creates the pod. */
-export function noteMissingAccount(scope: EffectScope): void {
-  const name = accountOf(scope.object.spec as PodSpec);
+export function noteMissingAccount(scope: EffectScope<Pod>): void {
+  const name = accountOf(scope.object.spec!);
   const { namespace } = scope.self;
   if (name === DEFAULT_ACCOUNT || scope.view.get(keyOf({ plural: 'serviceaccounts', namespace, name })))
     return;

@@ -1,8 +1,6 @@
 // What users see of a pod: the node's report, joined with what only the Pod actor knows (its placement). Also
 // what of a report is news. Pure.
-
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
-import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';
@@ -31,7 +29,7 @@ export function podStatus(state: State): Record<string, unknown> {
   const context = state.context as PodContext;
   const reported = context.reported ?? {
     phase: 'Pending',
-    qosClass: qosClassOf(context.object.spec as PodSpec),
+    qosClass: qosClassOf(context.object.spec!),
   };
   const scheduled = scheduledCondition(context);
   const { ready, foreign = [], disruption } = context;

@@ -3,8 +3,8 @@
 
 import type { AnyEventObject } from 'xstate';
 import type { Timer } from '../../messaging/ports.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
-import type { PodStatus } from '../../schemas/pod/pod-status.ts';
 import { readModel } from '../kernel/dispatch/read-model.ts';
 import type { Notify, SourceHost } from '../kernel/dispatch/watch.ts';
 import type { ViewEntry } from '../kernel/store/view-entry.ts';
@@ -51,7 +51,7 @@ class TerminatedPods {
     return threshold > 0 ? Math.max(0, this.pods.size - threshold) : 0;
   }
 
-  private update(key: string, entry: ViewEntry | undefined): void {
+  private update(key: string, entry: ViewEntry<Pod> | undefined): void {
     const pod = entry && terminatedOf(entry);
     if (pod?.uid !== this.pods.get(key)?.uid) this.excess.delete(key);
     if (pod) this.pods.set(key, pod);
@@ -77,8 +77,8 @@ class TerminatedPods {
 
 export const terminatedPods = readModel((host, notify) => new TerminatedPods(host, notify));
 
-function terminatedOf({ key, record: { object } }: ViewEntry): Terminated | undefined {
-  const { phase, reason } = (object.status ?? {}) as PodStatus;
+function terminatedOf({ key, record: { object } }: ViewEntry<Pod>): Terminated | undefined {
+  const { phase, reason } = object.status ?? {};
   const { uid, creationTimestamp, deletionTimestamp } = object.metadata;
   if (!isTerminalPhase(phase) || deletionTimestamp) return undefined;
   return { key, uid, isEvicted: reason === 'Evicted', createdAt: creationTimestamp ?? '' };

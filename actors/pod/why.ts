@@ -3,8 +3,8 @@
 // changes.
 
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
-import type { KubeObject } from '../../schemas/object.ts';
 import type { Decided, NodeVerdict, PlacementReport } from '../../schemas/placement-report.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import { timestamp } from '../../schemas/time.ts';
 import { notFound } from '../kernel/api/verbs.ts';
 import type { OwnVerb } from '../kernel/registry/definition.ts';
@@ -24,10 +24,10 @@ export const whyPlaced: OwnVerb = async (id, _body, { bucket, view }): Promise<P
   await view.freshness.confirm();
   const entry = await bucket.get(keyOf(id));
   if (entry?.operation !== 'put') throw notFound(id);
-  return reportOf(decodeRecord(entry.value, entry.key), view);
+  return reportOf(decodeRecord(entry.value, entry.key) as ActorRecord<Pod>, view);
 };
 
-function reportOf({ object, actor }: ActorRecord, view: View): PlacementReport {
+function reportOf({ object, actor }: ActorRecord<Pod>, view: View): PlacementReport {
   const { name, namespace = '', uid = '' } = object.metadata;
   const { pinned, ...context } = actor.context as unknown as PodContext;
   const table = nodeTableOf(view);
@@ -42,7 +42,7 @@ function reportOf({ object, actor }: ActorRecord, view: View): PlacementReport {
     apiVersion: 'troupe.dev/v1',
     kind: 'PlacementReport',
     metadata: { name, namespace, uid },
-    phase: String((object.status as { phase?: string } | undefined)?.phase ?? 'Pending'),
+    phase: object.status?.phase ?? 'Pending',
     state: String(actor.value),
     ...(bound && { nodeName: bound }),
     ...(context.nominated && !bound && { nominatedNodeName: context.nominated }),
@@ -54,7 +54,7 @@ function reportOf({ object, actor }: ActorRecord, view: View): PlacementReport {
   };
 }
 
-function sentenceOf(pod: KubeObject, { ranked, refused }: Choice): string {
+function sentenceOf(pod: Pod, { ranked, refused }: Choice): string {
   if (ranked.length === 0)
     return explain(refused, rankOf(pod).preemptionPolicy === 'Never' ? { words: NEVER } : {});
   return `${ranked.length}/${ranked.length + refused.size} nodes are available`;

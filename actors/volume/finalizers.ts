@@ -10,7 +10,7 @@ export const SNAPSHOT_PROTECTION = `${SNAPSHOT}/volumesnapshot-bound-protection`
 export const CONTENT_PROTECTION = `${SNAPSHOT}/volumesnapshotcontent-bound-protection`;
 
 /** One that is on its way out is not held back anew. */
-export function protectedBy(finalizer: string, object: KubeObject): KubeObject {
+export function protectedBy<T extends KubeObject>(finalizer: string, object: T): T {
   const { finalizers = [], deletionTimestamp } = object.metadata;
   if (finalizers.includes(finalizer) || deletionTimestamp !== undefined) return object;
   return { ...object, metadata: { ...object.metadata, finalizers: [...finalizers, finalizer] } };
@@ -21,7 +21,7 @@ export function isProtectedBy(finalizer: string, { metadata }: KubeObject): bool
 }
 
 /** Free to go, and going. */
-export function letGo(finalizer: string, object: KubeObject, nowMs: number): KubeObject {
+export function letGo<T extends KubeObject>(finalizer: string, object: T, nowMs: number): T {
   const finalizers = (object.metadata.finalizers ?? []).filter((one) => one !== finalizer);
   return withEnd({ ...object, metadata: { ...object.metadata, finalizers } }, 0, nowMs);
 }

@@ -1,9 +1,10 @@
 // What a host knows of volumes, claims, classes, the pods that use them and the nodes that make them: kept up to date
 // by the view, never listed. It may be a little behind; the volume's own answer corrects it.
 import { hashOf, idOfKey } from '../../messaging/identity.ts';
+import type { Node } from '../../schemas/node.ts';
 import { readinessIn, taintsIn } from '../../schemas/node-state.ts';
-import type { KubeObject } from '../../schemas/object.ts';
 import type { NodeSelector } from '../../schemas/pod/affinity.ts';
+import type { Pod } from '../../schemas/pod/kind.ts';
 import { isSelectedBy } from '../../schemas/pod/node-selector.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import type { Held } from '../../schemas/protocols/node-holder.ts';
@@ -13,7 +14,7 @@ import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts
 import { defaultOf, type StorageClass } from '../../schemas/volume/storage-class.ts';
 import type { ActorRecord } from '../kernel/store/record.ts';
 import type { View } from '../kernel/store/view.ts';
-import type { Change } from '../kernel/store/view-entry.ts';
+import { type Change, isChangeOf } from '../kernel/store/view-entry.ts';
 import { sourceKey } from './claim/data-source.ts';
 import type { Waits } from './claim/events.ts';
 import type { ClaimContext } from './claim/machine.ts';
@@ -223,12 +224,13 @@ export class StorageTable {
     return able.sort((left, right) => turn(left) - turn(right))[0]?.name;
   }
 
-  private take({ key, now, revision }: Change): void {
+  private take(change: Change): void {
+    const { key, now, revision } = change;
     const { plural, name } = idOfKey(key);
     const record = now?.record;
     if (plural === 'persistentvolumeclaims') this.takeClaim(key, record);
     else if (plural === 'persistentvolumes') this.takeVolume(name, record);
-    else if (plural === 'pods') this.takePod(key, record?.object, revision);
+    else if (isChangeOf(change, 'pods')) this.takePod(key, change.now?.record.object, revision);
     else if (plural === 'nodes') {
       if (record) this.nodes.set(name, nodeOf(record));
       else this.nodes.delete(name);
@@ -236,43 +238,43 @@ export class StorageTable {
     else this.classes.delete(name);
   }
 
-  private takeClaim(key: string, record: ActorRecord | undefined): void {
+  private takeClaim(key: string, record: ActorRecord<VolumeClaim> | undefined): void {
     if (!record) this.claims.delete(key);
     else {
       const { value, context } = record.actor;
       const { waits, asks, order, failedOn = [] } = context as Partial<ClaimContext>;
-      const object = record.object as VolumeClaim;
+      const object = record.object;
       this.claims.set(key, { key, object, state: String(value), waits, asks, maker: order?.node, failedOn });
     }
-    const { storageClassName, volumeName } = (record?.object.spec ?? {}) as NonNullable<VolumeClaim['spec']>;
+    const { storageClassName, volumeName } = record?.object.spec ?? {};
     const isWaiting = record?.actor.value === 'pending';
     this.waiting.put(key, isWaiting ? (storageClassName ?? NO_CLASS) : undefined);
     this.naming.put(key, volumeName);
     const isSourced = record?.object.status?.phase === 'Pending';
-    this.sourced.put(key, isSourced ? sourceKey(record.object as VolumeClaim) : undefined);
+    this.sourced.put(key, isSourced ? sourceKey(record.object) : undefined);
   }
 
-  private takeVolume(name: string, record: ActorRecord | undefined): void {
+  private takeVolume(name: string, record: ActorRecord<PersistentVolume> | undefined): void {
     if (!record) this.volumes.delete(name);
     else {
       const { value, context } = record.actor;
       const attachments = (context.attachments ?? {}) as Attachments;
       this.volumes.set(name, {
-        object: record.object as PersistentVolume,
+        object: record.object,
         state: String(value),
         attachments,
       });
     }
     if (lostNodes(this.volumes.get(name)?.attachments ?? {}).length > 0) this.lost.add(name);
     else this.lost.delete(name);
-    const { claimRef } = (record?.object.spec ?? {}) as NonNullable<PersistentVolume['spec']>;
+    const { claimRef } = record?.object.spec ?? {};
     // One that is held after a fault answers nobody.
     const isFree = record?.actor.value === 'available' && !record.actor.quarantine && !claimRef?.name;
-    this.free.put(name, isFree ? (record.object as PersistentVolume) : undefined);
+    this.free.put(name, isFree ? record.object : undefined);
     this.held.put(name, claimRef?.name ? claimKey(claimRef.namespace, claimRef.name) : undefined);
   }
 
-  private takePod(key: string, pod: KubeObject | undefined, revision: number): void {
+  private takePod(key: string, pod: Pod | undefined, revision: number): void {
     let before: User | undefined;
     for (const claim of this.uses.get(key) ?? []) {
       const users = this.users.get(claim);
@@ -284,11 +286,10 @@ export class StorageTable {
     const claims = pod ? claimsOf(pod).map(({ claim }) => claimKey(pod.metadata.namespace, claim)) : [];
     if (!pod || claims.length === 0) return;
     const { uid = '' } = pod.metadata;
-    const node = (pod.spec as { nodeName?: string }).nodeName || undefined;
+    const node = pod.spec!.nodeName || undefined;
     const isSame = before?.uid === uid && before.node === node;
     const boundAt = node === undefined ? Number.POSITIVE_INFINITY : isSame ? before!.boundAt : revision;
-    const { phase } = (pod.status ?? {}) as { phase?: string };
-    const user = { key, uid, node, boundAt, isEnded: isTerminalPhase(phase) };
+    const user = { key, uid, node, boundAt, isEnded: isTerminalPhase(pod.status?.phase) };
     this.uses.set(key, claims);
     for (const claim of claims) this.users.set(claim, (this.users.get(claim) ?? new Map()).set(key, user));
   }
@@ -297,10 +298,10 @@ export class StorageTable {
 /** Claims that say nothing of a class stand here: no class has such a name. */
 export const NO_CLASS = ' ';
 
-export function nodeOf({ object: node, actor }: ActorRecord): KnownNode {
+export function nodeOf({ object: node, actor }: ActorRecord<Node>): KnownNode {
   const { heldAt } = actor.context as Held;
   const { name, labels = {}, annotations = {} } = node.metadata;
-  const { conditions = [] } = (node.status ?? {}) as { conditions?: { type: string; status: string }[] };
+  const { conditions = [] } = node.status ?? {};
   return {
     name,
     labels,

@@ -1,5 +1,6 @@
 // Refuses a workload that is larger than the cluster allows. A stored one that is too large can still be changed,
 // scaled down and deleted.
+import type { Untyped } from '../../schemas/any.ts';
 import { Findings } from '../../schemas/findings.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import { invalid } from '../../schemas/validate.ts';
@@ -8,7 +9,8 @@ import type { CheckLimits } from '../kernel/registry/definition.ts';
 /** `path` names the field that sets the number of pods. */
 export function limitReplicas(kind: Kind, path = 'spec.replicas'): CheckLimits {
   const steps = path.split('.');
-  const countIn = (object: unknown): number => steps.reduce((value: any, step) => value?.[step], object) ?? 0;
+  const countIn = (object: unknown): number =>
+    steps.reduce((value: Untyped, step) => value?.[step], object) ?? 0;
   return (before, after, { limits: { maxReplicas } }) => {
     const count = countIn(after);
     if (count <= maxReplicas || count <= countIn(before)) return;

@@ -3,6 +3,7 @@
 
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import { joinOptions } from '../../messaging/verb-options.ts';
+import type { Untyped } from '../../schemas/any.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { REPLICAS, type ScalePaths } from '../../schemas/kind.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -61,13 +62,13 @@ const stepsOf = (path: string) => path.split('.').slice(1);
 
 /** The merge patch that sets an object's replicas. */
 export function replicasPatch({ specReplicasPath }: ScalePaths, replicas: unknown): object {
-  return stepsOf(specReplicasPath).reduceRight<any>((inner, step) => ({ [step]: inner }), replicas);
+  return stepsOf(specReplicasPath).reduceRight((inner, step) => ({ [step]: inner }), replicas) as object;
 }
 
 export function scaleOf(object: KubeObject, paths: ScalePaths): KubeObject {
   const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
-  const at = (path?: string): any =>
-    path && stepsOf(path).reduce((value: any, step) => value?.[step], object);
+  const at = (path?: string): Untyped =>
+    path && stepsOf(path).reduce((value: Untyped, step) => value?.[step], object);
   const [replicas = 0, current = 0, selector] = [
     paths.specReplicasPath,
     paths.statusReplicasPath,

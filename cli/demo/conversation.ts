@@ -1,8 +1,10 @@
 // Listens to everything said on a cluster's subjects and tells in short what was said about one pod: who to
 // whom, in order, with times. From real messages only; what is not about the pod is counted.
+
 import { decode, HEADER } from '../../messaging/envelope.ts';
 import type { Bus, Clock, Message } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
+import type { Untyped } from '../../schemas/any.ts';
 
 export interface Line {
   readonly atMs: number;
@@ -85,7 +87,7 @@ export function lineOf(message: Message, pod: Pod): Omit<Line, 'atMs'> | undefin
   }
 }
 
-type Body = Record<string, any>;
+type Body = Record<string, Untyped>;
 
 function bodyOf(message: Message): Body {
   try {

@@ -20,7 +20,7 @@ export function contextWords(up: Pick<Up, 'place'>, defaultDirectory: string): s
 export function nodeLine(node: Node): string {
   const { capacity = {}, nodeInfo } = node.status ?? {};
   const runtime = nodeInfo?.containerRuntimeVersion ?? 'unknown runtime';
-  const cidr = (node.spec as { podCIDR?: string } | undefined)?.podCIDR ?? 'no addresses';
+  const cidr = node.spec?.podCIDR ?? 'no addresses';
   return `node ${node.metadata.name}: ${runtime}, ${capacity.cpu} cpus, ${capacity.memory} memory, pods ${cidr}`;
 }
 

@@ -1,13 +1,13 @@
 // Reduces an object to its health and its relations.
+
 import { keyOf } from '../../messaging/identity.ts';
+import type { Untyped, UntypedObject } from '../../schemas/any.ts';
 import { summarise } from '../../schemas/columns/pod-status.ts';
 import { groupOf, type Kind } from '../../schemas/kind.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
-import type { KubeObject } from '../../schemas/object.ts';
 import type { Item } from './protocol.ts';
 import { toneOfState } from './states.ts';
 
-type AnyObject = KubeObject<any, any>;
 type Verdict = Pick<Item, 'health' | 'status' | 'reason'>;
 
 const MAX_STATUS = 60;
@@ -37,7 +37,7 @@ function keyFor(kind: Kind | undefined, namespace: string, name: unknown): strin
   return [keyOf({ plural: storedPlural(kind), namespace: kind.namespaced ? namespace : '', name })];
 }
 
-export function itemOf(object: AnyObject, kind: Kind, kinds: KindTable): Item {
+export function itemOf(object: UntypedObject, kind: Kind, kinds: KindTable): Item {
   const { name, namespace = '', labels, ownerReferences = [], resourceVersion } = object.metadata;
   const owner = ownerReferences.find(({ controller }) => controller) ?? ownerReferences[0];
   const { health, status, reason } = verdictOf(object, kind);
@@ -62,7 +62,7 @@ export function itemOf(object: AnyObject, kind: Kind, kinds: KindTable): Item {
 }
 
 /** The owner, what the object uses, and a pod's node, ConfigMaps and Secrets. */
-export function referencesOf({ spec }: AnyObject, item: Item, kinds: KindTable): string[] {
+export function referencesOf({ spec }: UntypedObject, item: Item, kinds: KindTable): string[] {
   const named: [string, unknown][] = [['nodes', item.node]];
   if (item.key.startsWith('pods.')) {
     for (const { configMap, secret } of spec?.volumes ?? [])
@@ -78,9 +78,9 @@ export function referencesOf({ spec }: AnyObject, item: Item, kinds: KindTable):
   return [...new Set([item.owner ?? [], keys, item.uses ?? []].flat())];
 }
 
-const USES: Readonly<Record<string, (object: AnyObject) => [plural: string, name: unknown][]>> = {
+const USES: Readonly<Record<string, (object: UntypedObject) => [plural: string, name: unknown][]>> = {
   pods: ({ spec, metadata }) =>
-    (spec?.volumes ?? []).map(({ name, ephemeral, persistentVolumeClaim }: any) => [
+    (spec?.volumes ?? []).map(({ name, ephemeral, persistentVolumeClaim }: Untyped) => [
       'persistentvolumeclaims',
       ephemeral ? `${metadata.name}-${name}` : persistentVolumeClaim?.claimName,
     ]),
@@ -88,25 +88,29 @@ const USES: Readonly<Record<string, (object: AnyObject) => [plural: string, name
   ingresses: ({ spec }) =>
     [
       { backend: spec?.defaultBackend },
-      ...(spec?.rules ?? []).flatMap(({ http }: any) => http?.paths ?? []),
+      ...(spec?.rules ?? []).flatMap(({ http }: Untyped) => http?.paths ?? []),
     ].map(({ backend }) => ['services', backend?.service?.name]),
 };
 
 /** The status of a custom resource can have any shape. */
-function conditionOf({ status }: AnyObject, type: string, value = 'True'): Record<string, any> | undefined {
+function conditionOf(
+  { status }: UntypedObject,
+  type: string,
+  value = 'True',
+): Record<string, Untyped> | undefined {
   if (!Array.isArray(status?.conditions)) return undefined;
-  return status.conditions.find((one: any) => one?.type === type && one.status === value);
+  return status.conditions.find((one: Untyped) => one?.type === type && one.status === value);
 }
 
-function verdictOf(object: AnyObject, { plural }: Kind): Verdict {
+function verdictOf(object: UntypedObject, { plural }: Kind): Verdict {
   const quarantine = conditionOf(object, 'Quarantined');
   if (quarantine) return { health: 'bad', status: 'Quarantined', reason: quarantine.message };
   if (object.metadata.deletionTimestamp) return { health: 'idle', status: 'Terminating' };
   return (VERDICTS[plural] ?? generic)(object);
 }
 
-function pod(object: AnyObject): Verdict {
-  const { status } = summarise(object as never, 0);
+function pod(object: UntypedObject): Verdict {
+  const { status } = summarise(object, 0);
   const { phase, message, containerStatuses = [], initContainerStatuses = [] } = object.status ?? {};
   const unscheduled = conditionOf(object, 'PodScheduled', 'False');
   if (unscheduled?.reason === 'Unschedulable') return { health: 'bad', status, reason: unscheduled.message };
@@ -121,7 +125,7 @@ function pod(object: AnyObject): Verdict {
   return conditionOf(object, 'Ready') ? { health: 'good', status } : { health: 'warn', status: 'NotReady' };
 }
 
-function node(object: AnyObject): Verdict {
+function node(object: UntypedObject): Verdict {
   if (!conditionOf(object, 'Ready')) {
     const { message } =
       conditionOf(object, 'Ready', 'False') ?? conditionOf(object, 'Ready', 'Unknown') ?? {};
@@ -134,7 +138,7 @@ function node(object: AnyObject): Verdict {
   return limited ? { health: 'warn', status: limited } : { health: 'good', status: 'Ready' };
 }
 
-function replicas(object: AnyObject): Verdict {
+function replicas(object: UntypedObject): Verdict {
   const { readyReplicas, numberReady, desiredNumberScheduled } = object.status ?? {};
   const [ready, desired] = [
     readyReplicas ?? numberReady ?? 0,
@@ -146,7 +150,7 @@ function replicas(object: AnyObject): Verdict {
   return { health: desired === 0 ? 'idle' : ready < desired ? 'warn' : 'good', status };
 }
 
-function job(object: AnyObject): Verdict {
+function job(object: UntypedObject): Verdict {
   const failure = conditionOf(object, 'Failed');
   if (failure) return { health: 'bad', status: 'Failed', reason: failure.message };
   if (conditionOf(object, 'Complete')) return { health: 'idle', status: 'Complete' };
@@ -154,7 +158,7 @@ function job(object: AnyObject): Verdict {
   return { health: 'good', status: `${object.status?.succeeded ?? 0}/${object.spec?.completions ?? 1} done` };
 }
 
-function generic(object: AnyObject): Verdict {
+function generic(object: UntypedObject): Verdict {
   const phase = typeof object.status?.phase === 'string' ? object.status.phase : undefined;
   const notReady = conditionOf(object, 'Ready', 'False');
   if (notReady) return { health: 'warn', status: phase ?? 'NotReady', reason: notReady.message };
@@ -163,7 +167,7 @@ function generic(object: AnyObject): Verdict {
   return { health: tone === 'action' ? 'idle' : tone, status: phase ?? '' };
 }
 
-const VERDICTS: Readonly<Record<string, (object: AnyObject) => Verdict>> = {
+const VERDICTS: Readonly<Record<string, (object: UntypedObject) => Verdict>> = {
   pods: pod,
   nodes: node,
   deployments: replicas,

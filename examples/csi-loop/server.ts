@@ -1,14 +1,18 @@
 // Serves gRPC on a Unix socket: each call is a function that answers or throws. What it throws becomes a status that
 // the other side can act on.
 import { rmSync } from 'node:fs';
-import { Server, ServerCredentials, status } from '@grpc/grpc-js';
+import { Server, ServerCredentials, type ServiceDefinition, status } from '@grpc/grpc-js';
 import { VolumeProblem } from '../../actors/node/ports/volumes.ts';
 
+// biome-ignore lint/suspicious/noExplicitAny: gRPC messages take their shape from the .proto file at run time.
 export type Message = Record<string, any>;
 export type Calls = Readonly<Record<string, (request: Message) => Promise<Message> | Message>>;
 
 /** `services`: pairs of a service, as the protocol describes it, and its calls. */
-export async function serve(socket: string, services: readonly (readonly [any, Calls])[]): Promise<Server> {
+export async function serve(
+  socket: string,
+  services: readonly (readonly [{ service: ServiceDefinition }, Calls])[],
+): Promise<Server> {
   const server = new Server();
   for (const [{ service }, calls] of services) {
     const answering = Object.entries(calls).map(([name, call]) => {

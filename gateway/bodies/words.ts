@@ -1,7 +1,8 @@
 // Messages that JSON writes as a single word or list: times, amounts, ports by number or name.
+import type { Untyped } from '../../schemas/any.ts';
 import { preciseTimestamp, timestamp } from '../../schemas/time.ts';
 
-type Values = Readonly<Record<string, any>>;
+type Values = Readonly<Record<string, Untyped>>;
 
 /** The first second of the year 1 and of the year 10000: what RFC 3339 can say. */
 const YEARS = { from: -62_135_596_800, to: 253_402_300_800 };

@@ -1,5 +1,6 @@
 // OpenAPI v2. The JSON form is converted from the v3 documents of the built-in kinds. The protobuf form is empty:
 // kubectl reads it only before it reports an unknown kind, and fails without it.
+import type { Untyped } from '../../schemas/any.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { VERSION } from '../../schemas/version.ts';
 import type { Answer } from '../answers.ts';
@@ -37,7 +38,7 @@ function swaggerOf(kinds: readonly Kind[]): string {
 }
 
 /** Rewrites one node that v2 spells differently. */
-function inV2(node: any): unknown {
+function inV2(node: Untyped): unknown {
   if (Array.isArray(node?.oneOf)) return { ...node, oneOf: undefined, type: 'string' };
   if (Array.isArray(node?.allOf)) return { ...node, allOf: undefined, ...node.allOf[0] };
   if (node?.in === 'query' || node?.in === 'path') return { ...node, schema: undefined, ...node.schema };

@@ -1,6 +1,8 @@
 // The steps that need only the API, and are therefore the same in every world: user actions, pod kills and drains.
+
 import { Rollout } from '../../messaging/client/rollout/rollout.ts';
 import { targetOf } from '../../messaging/client/target.ts';
+import type { Untyped } from '../../schemas/any.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { controllerOf } from '../../schemas/owner.ts';
@@ -96,8 +98,8 @@ export class ApiSteps {
     path: string,
   ): Promise<unknown> {
     const { client } = this.#world;
-    const workload = client.resource<KubeObject<any>>(object.kind).ref(path);
-    const current: KubeObject<any> = await workload.get();
+    const workload = client.resource<KubeObject<Untyped>>(object.kind).ref(path);
+    const current: KubeObject<Untyped> = await workload.get();
     const containers: { name: string; image?: string }[] | undefined =
       current.spec?.template?.spec?.containers;
     if (!containers) throw new TroupeError('INVALID', `${labelOf(current)} has no pod template`);

@@ -1,15 +1,12 @@
 // Decides whether a cluster has converged: objects have reached their desired state, and nodes run exactly that.
+import type { Untyped, UntypedObject } from '../../schemas/any.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Problem } from './check.ts';
 import { hasCondition, labelOf, type ObjectIndex } from './objects.ts';
 import { type ClusterState, isFinished } from './state.ts';
 
-type Rule = (
-  object: KubeObject<any, any>,
-  state: ClusterState,
-  objects: ObjectIndex,
-) => string | false | undefined;
+type Rule = (object: UntypedObject, state: ClusterState, objects: ObjectIndex) => string | false | undefined;
 
 const replicated: Rule = ({ metadata, spec, status = {} }) => {
   const { observedGeneration = 0, replicas = 0, readyReplicas = 0 } = status;
@@ -18,7 +15,7 @@ const replicated: Rule = ({ metadata, spec, status = {} }) => {
   return !isScaled && `has ${replicas} pods, ${readyReplicas} of them ready, but wants ${spec.replicas}`;
 };
 
-function outdated({ spec }: KubeObject<any>, wanted: number, updated = 0): string | false {
+function outdated({ spec }: KubeObject<Untyped>, wanted: number, updated = 0): string | false {
   const { type, rollingUpdate } = spec.updateStrategy ?? {};
   const isBehind = !spec.paused && type !== 'OnDelete' && updated < wanted - (rollingUpdate?.partition ?? 0);
   return isBehind && `has updated ${updated} of ${wanted} pods`;
@@ -57,7 +54,7 @@ const RULES: Readonly<Record<string, Rule>> = {
 };
 
 /** Empty for a Service that selects no pods. */
-export function serviceSelector({ spec }: KubeObject<any>): string {
+export function serviceSelector({ spec }: KubeObject<Untyped>): string {
   const labels = Object.entries(spec.type === 'ExternalName' ? {} : (spec.selector ?? {}));
   return labels.map(([key, value]) => `${key}=${value}`).join();
 }

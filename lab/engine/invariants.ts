@@ -1,5 +1,7 @@
 // The built-in invariants. They judge by what is really running, not only by the status of objects.
+
 import { desiredOf } from '../../actors/pod/disruption/budget.ts';
+import type { Untyped } from '../../schemas/any.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -70,7 +72,7 @@ function minReady({ namespace, selector, min }: InvariantSpec & { type: 'min-rea
 function budgetsKept(objects: ObjectIndex): Problems {
   const healthyBefore = new Map<string, number>();
   return (state) =>
-    objects.list<KubeObject<any>>('PodDisruptionBudget').flatMap((budget) => {
+    objects.list<KubeObject<Untyped>>('PodDisruptionBudget').flatMap((budget) => {
       if (!budget.spec?.selector) return [];
       const subject = labelOf(budget);
       const selector = formatSelector(orThrow(selectorOf(budget.spec.selector)));
@@ -86,8 +88,8 @@ function budgetsKept(objects: ObjectIndex): Problems {
 }
 
 function expectedPods(pods: readonly Pod[], objects: ObjectIndex): number {
-  const workloads = pods.map((pod): KubeObject<any> => {
-    const [owner, above] = objects.controllersOf(pod) as KubeObject<any>[];
+  const workloads = pods.map((pod): KubeObject<Untyped> => {
+    const [owner, above] = objects.controllersOf(pod) as KubeObject<Untyped>[];
     if (above?.kind === 'Deployment') return above;
     return owner?.spec?.replicas === undefined ? pod : owner;
   });

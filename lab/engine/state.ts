@@ -3,8 +3,8 @@
 import type { TypedKind } from '../../messaging/client/handle.ts';
 import type { Kinds } from '../../messaging/client/kind-types.ts';
 import { kindNamed } from '../../messaging/client/target.ts';
+import type { AnyType, UntypedObject } from '../../schemas/any.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
-import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
@@ -18,7 +18,7 @@ export interface StateFilter {
   readonly selector?: string;
 }
 
-type KindRef = string | TypedKind<any, any>;
+type KindRef = string | TypedKind<AnyType, AnyType>;
 
 /** The cluster at one instant. Do not change the objects. Names are `namespace/name`, or `name` in `default`. */
 export class ClusterState {
@@ -41,8 +41,8 @@ export class ClusterState {
   }
 
   list<K extends keyof Kinds>(kind: K, filter?: StateFilter): Kinds[K][];
-  list<T>(kind: TypedKind<T, any>, filter?: StateFilter): T[];
-  list<T = KubeObject<any, any>>(kind: string, filter?: StateFilter): T[];
+  list<T>(kind: TypedKind<T, AnyType>, filter?: StateFilter): T[];
+  list<T = UntypedObject>(kind: string, filter?: StateFilter): T[];
   list(kind: KindRef, { namespace, selector = '' }: StateFilter = {}): unknown[] {
     const labels = orThrow(parseSelector(selector));
     return this.#world.objects
@@ -54,8 +54,8 @@ export class ClusterState {
   }
 
   get<K extends keyof Kinds>(kind: K, name: string): Kinds[K] | undefined;
-  get<T>(kind: TypedKind<T, any>, name: string): T | undefined;
-  get<T = KubeObject<any, any>>(kind: string, name: string): T | undefined;
+  get<T>(kind: TypedKind<T, AnyType>, name: string): T | undefined;
+  get<T = UntypedObject>(kind: string, name: string): T | undefined;
   get(kind: KindRef, name: string): unknown {
     return this.#stored(kind, name)?.object;
   }

@@ -1,5 +1,6 @@
 // Turns the stored objects of a cluster back into manifests, without what the cluster created or assigned.
 
+import type { Untyped, UntypedObject } from '../../schemas/any.ts';
 import { HOSTED } from '../../schemas/custom/definition.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -7,7 +8,7 @@ import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { hasCondition, pathOf } from '../engine/objects.ts';
 import type { NodeLayout } from '../scenarios/scenario.ts';
 
-type Stored = KubeObject<any, any>;
+type Stored = UntypedObject;
 type Labels = Readonly<Record<string, string>>;
 
 const ASSIGNED_ANNOTATIONS =
@@ -83,7 +84,7 @@ function hasEnded(object: Stored): boolean {
 function manifestOf(stored: Stored, provisioned: ReadonlySet<string>): KubeObject {
   const { status: _status, metadata, ...rest } = structuredClone(stored);
   const { kind, spec } = rest;
-  const omit = (from: any, ...fields: string[]): void => {
+  const omit = (from: Untyped, ...fields: string[]): void => {
     for (const field of fields) delete from?.[field];
   };
   if (kind === 'Service') {

@@ -2,6 +2,7 @@
 // nothing but its open streams; every answer comes from the cluster. Used by the command line, the library
 // and the specs alike.
 
+import type { AnyType, UntypedObject } from '../../schemas/any.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PlacementReport } from '../../schemas/placement-report.ts';
@@ -291,17 +292,17 @@ export class Client implements AsyncDisposable {
 
   /** A typed handle on a kind: a built-in one by its plural, one from `defineKind`, or a custom resource by name. */
   resource<K extends keyof Kinds>(kind: K, options?: ResourceOptions): Resource<Kinds[K], RefOf<K>>;
-  resource<T extends KubeObject<any, any>, E>(
+  resource<T extends UntypedObject, E>(
     kind: TypedKind<T, E>,
     options?: ResourceOptions,
   ): Resource<T, ActorRef<T, E>>;
   resource<T extends object = KubeObject>(kind: string, options?: ResourceOptions): CustomResource<T>;
-  resource(kind: string | TypedKind<any, any>, options?: ResourceOptions): unknown {
+  resource(kind: string | TypedKind<AnyType, AnyType>, options?: ResourceOptions): unknown {
     return new Resource(this, kind, options);
   }
 
   /** A typed handle on an object of a kind from `defineKind`. It need not exist. */
-  actor<Own extends KubeObject<any, any>, Event>(
+  actor<Own extends UntypedObject, Event>(
     { kind }: TypedKind<Own, Event>,
     name: string,
   ): ActorRef<Own, Event> {

@@ -1,7 +1,8 @@
 // A typed handle on one object of a kind from `defineKind`.
 
+import type { UntypedObject } from '../../schemas/any.ts';
 import type { Kind } from '../../schemas/kind.ts';
-import type { KubeObject, ObjectMeta } from '../../schemas/object.ts';
+import type { ObjectMeta } from '../../schemas/object.ts';
 import { HEADER } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
 import type { Door } from './door.ts';
@@ -16,7 +17,7 @@ export interface TypedKind<Own, Event> {
 }
 
 /** Writes fail with `NO_HOST` while no service hosts the kind. */
-export class ActorRef<Own extends KubeObject<any, any>, Event> extends ObjectRef<Own> {
+export class ActorRef<Own extends UntypedObject, Event> extends ObjectRef<Own> {
   readonly #door: Door;
   readonly #kind: Kind;
 

@@ -1,4 +1,5 @@
 // A handle on one object: read, patch or delete it, or wait for a condition by a watch.
+import type { UntypedObject } from '../../schemas/any.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ActorId } from '../identity.ts';
@@ -13,7 +14,7 @@ import type { DeleteOptions, PatchOptions, UntilOptions, WatchEvent, WatchOption
 export type ObjectSource = Pick<Client, 'get' | 'patch' | 'delete' | 'watch' | 'clock'>;
 
 /** An object by its name. It need not exist. */
-export class ObjectRef<T extends KubeObject<any, any>> {
+export class ObjectRef<T extends UntypedObject> {
   protected readonly id: ActorId;
   readonly #client: ObjectSource;
   readonly #word: string;
@@ -143,7 +144,7 @@ export class ObjectRef<T extends KubeObject<any, any>> {
 }
 
 /** A bookmark carries no object of the kind, so typed watches omit it. */
-export async function* withoutBookmarks<T extends KubeObject<any, any>>(
+export async function* withoutBookmarks<T extends UntypedObject>(
   events: AsyncIterable<WatchEvent>,
 ): AsyncIterable<WatchEvent<T>> {
   for await (const event of events) if (event.type !== 'BOOKMARK') yield event as WatchEvent<T>;

@@ -1,4 +1,5 @@
 // The Events that explain why a wait timed out.
+import type { UntypedObject } from '../../schemas/any.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
@@ -10,7 +11,7 @@ import type { ListOptions } from './types.ts';
 /** Lines for an error message: the object's Events, and the warnings of the pods that it selects. Never rejects. */
 export async function recentEvents(
   client: Pick<Client, 'watch' | 'clock'>,
-  { metadata, spec }: KubeObject<any, any>,
+  { metadata, spec }: UntypedObject,
 ): Promise<string> {
   const { namespace, uid } = metadata;
   const deadline = new AbortController();

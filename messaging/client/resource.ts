@@ -1,4 +1,5 @@
 // A typed handle on all objects of a kind, which also creates the handles on single objects.
+import type { AnyType, UntypedObject } from '../../schemas/any.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { findKind } from '../../schemas/kinds.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -30,7 +31,7 @@ export interface ResourceOptions {
 }
 
 /** An object whose kind may have the scale subresource. */
-export class ScalableRef<T extends KubeObject<any, any>> extends ObjectRef<T> {
+export class ScalableRef<T extends UntypedObject> extends ObjectRef<T> {
   /** Sets the number of replicas, or reads it without `replicas`. It does not wait for the pods. */
   readonly scale: (replicas?: number, options?: ScaleOptions) => Promise<Scale>;
 
@@ -71,7 +72,7 @@ export type CustomResource<T> = Resource<Stored<T>, ScalableRef<Stored<T>>>;
  * await web.scale(3);
  * await web.rollout.untilComplete({ withinMs: 30_000 });
  */
-export class Resource<T extends KubeObject<any, any>, Ref extends ObjectRef<any> = ObjectRef<T>> {
+export class Resource<T extends UntypedObject, Ref extends ObjectRef<AnyType> = ObjectRef<T>> {
   readonly #client: Client;
   readonly #given: string | TypedKind<T, unknown>;
   readonly #kind: KindName;
@@ -125,7 +126,7 @@ export class Resource<T extends KubeObject<any, any>, Ref extends ObjectRef<any>
     return this.#ref(name).delete(options);
   }
 
-  #ref(name: string): ObjectRef<any> {
+  #ref(name: string): ObjectRef<AnyType> {
     const id = targetOf(this.#kind, this.#path(name));
     if (typeof this.#given !== 'string') return new ActorRef(this.#client, this.#given.kind, id);
     if (id.plural === 'pods') return new PodRef(this.#client, id);

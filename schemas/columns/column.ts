@@ -1,4 +1,5 @@
 // A column of `get`, and the two that most kinds have.
+import type { AnyType } from '../any.ts';
 import type { KubeObject } from '../object.ts';
 import { ageOf } from './age.ts';
 
@@ -6,7 +7,7 @@ export interface Column {
   readonly header: string;
   /** Shown with `-o wide` only. */
   readonly wide?: true;
-  readonly cell: (object: any, nowMs: number, isWide?: boolean) => string;
+  readonly cell: (object: AnyType, nowMs: number, isWide?: boolean) => string;
 }
 
 export const name: Column = { header: 'Name', cell: (object: KubeObject) => object.metadata.name };

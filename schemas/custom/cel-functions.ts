@@ -1,14 +1,16 @@
 // The functions of Kubernetes' CEL libraries that rules may call, beside the standard and string functions.
+
 import type { CelFunc, CelList } from '@bufbuild/cel';
 import ipaddr from 'ipaddr.js';
+import type { Untyped } from '../any.ts';
 import { quantity } from '../scalars.ts';
 import { libraries } from './libraries.ts';
 import { matcherFor } from './pattern.ts';
 
-const itemsOf = (list: CelList): any[] => [...list];
+const itemsOf = (list: CelList): Untyped[] => [...list];
 
 /** Items can be bigints or strings, which Math.min does not take. */
-const sorted = (items: any[]) => items.sort((left, right) => (left < right ? -1 : 1));
+const sorted = (items: Untyped[]) => items.sort((left, right) => (left < right ? -1 : 1));
 
 function contains(list: CelList, part: CelList): boolean {
   const all = new Set(list);
@@ -21,7 +23,7 @@ export function kubernetesFunctions(): CelFunc[] {
   const { celFunc, celMethod, listType, CelScalar } = libraries().cel;
   const { BOOL, DYN, STRING } = CelScalar;
   const LIST = listType(DYN);
-  const onList = (name: string, run: (items: any[]) => any) =>
+  const onList = (name: string, run: (items: Untyped[]) => Untyped) =>
     celMethod(name, LIST, [], DYN, function () {
       return run(itemsOf(this));
     });

@@ -1,5 +1,7 @@
 // Compiles and runs CEL expressions, and charges both to the running budget.
+
 import type { CelEnv } from '@bufbuild/cel';
+import type { Untyped } from '../any.ts';
 import { isPlainObject } from '../shape.ts';
 import { charge, VALUE_COST, withoutCharge } from './budget.ts';
 import {
@@ -23,7 +25,7 @@ export interface Program {
 
 /** A node of the syntax tree. */
 interface Expr {
-  exprKind: { readonly case?: string; readonly value?: any };
+  exprKind: { readonly case?: string; readonly value?: Untyped };
 }
 
 /** The variables in scope, each with its schema where that is known. */
@@ -151,7 +153,7 @@ class Analysis {
     for (const argument of args) this.visit(argument, scope);
   }
 
-  private loop(loop: any, scope: Scope): void {
+  private loop(loop: Untyped, scope: Scope): void {
     const items = this.visit(loop.iterRange, scope)?.items;
     const before = this.nodes;
     this.visit(loop.loopStep, new Map(scope).set(loop.iterVar, items).set(loop.accuVar, undefined));

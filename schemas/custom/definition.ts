@@ -81,7 +81,7 @@ type DefinitionStatus = Omit<t.TypeOf<typeof status>, 'conditions'> & {
 };
 export type CustomResourceDefinition = KubeObject<t.TypeOf<typeof spec>, DefinitionStatus>;
 
-export const definitionKind: Kind = {
+export const definitionKind: Kind<'customresourcedefinitions'> = {
   kind: 'CustomResourceDefinition',
   apiVersion: 'apiextensions.k8s.io/v1',
   plural: 'customresourcedefinitions',

@@ -1,6 +1,8 @@
 // Validates a pruned value against a structural schema and its CEL rules. Ajv checks the keywords of one schema node
 // at a time, compiled on first use: compiling a whole operator's schema at once would block the host for seconds.
+
 import type { Ajv, ValidateFunction } from 'ajv';
+import type { Untyped } from '../any.ts';
 import { child, type Findings } from '../findings.ts';
 import { isPlainObject } from '../shape.ts';
 import { CostError, charge, VALUE_COST, withoutCharge } from './budget.ts';
@@ -192,7 +194,7 @@ function chargeKeywords(value: unknown, schema: JsonSchema, isBranch = false): v
   }
 }
 
-function identityOf(item: any, list: JsonSchema): string {
+function identityOf(item: Untyped, list: JsonSchema): string {
   const keys = list['x-kubernetes-list-map-keys'];
   const identity = JSON.stringify(keys ? Object.fromEntries(keys.map((key) => [key, item?.[key]])) : item);
   charge(VALUE_COST * (1 + (keys?.length ?? 0)) + (identity?.length ?? 0) / 2);

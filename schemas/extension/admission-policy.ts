@@ -104,7 +104,7 @@ export type AdmissionPolicyBinding = KubeObject<t.TypeOf<typeof bindingSpec>>;
 
 const SHARED = { apiVersion: API_VERSION, shortNames: [], namespaced: false, categories: ['api-extensions'] };
 
-export const admissionPolicyKind: Kind = {
+export const admissionPolicyKind: Kind<'validatingadmissionpolicies'> = {
   ...SHARED,
   kind: 'ValidatingAdmissionPolicy',
   plural: 'validatingadmissionpolicies',
@@ -127,7 +127,7 @@ export const admissionPolicyKind: Kind = {
   rules: checkPolicy,
 };
 
-export const admissionPolicyBindingKind: Kind = {
+export const admissionPolicyBindingKind: Kind<'validatingadmissionpolicybindings'> = {
   ...SHARED,
   kind: 'ValidatingAdmissionPolicyBinding',
   plural: 'validatingadmissionpolicybindings',

@@ -44,7 +44,7 @@ const MAX_PRIORITY = [
   ['versionPriority', 1_000],
 ] as const;
 
-export const apiServiceKind: Kind = {
+export const apiServiceKind: Kind<'apiservices'> = {
   kind: 'APIService',
   apiVersion: 'apiregistration.k8s.io/v1',
   plural: 'apiservices',

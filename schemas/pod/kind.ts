@@ -11,7 +11,7 @@ import { checkPodUpdate } from './update-rules.ts';
 
 export type Pod = KubeObject<PodSpec, PodStatus>;
 
-export const podKind: Kind = {
+export const podKind: Kind<'pods'> = {
   kind: 'Pod',
   apiVersion: 'v1',
   plural: 'pods',

@@ -69,7 +69,7 @@ const endpoints = struct(
   },
 );
 
-export const endpointsKind: Kind = {
+export const endpointsKind: Kind<'endpoints'> = {
   kind: 'Endpoints',
   apiVersion: 'v1',
   plural: 'endpoints',

@@ -20,7 +20,7 @@ const classSpec = struct(
 
 export type IngressClass = KubeObject<t.TypeOf<typeof classSpec>>;
 
-export const ingressClassKind: Kind = {
+export const ingressClassKind: Kind<'ingressclasses'> = {
   kind: 'IngressClass',
   apiVersion: 'networking.k8s.io/v1',
   plural: 'ingressclasses',

@@ -11,7 +11,7 @@ import { checkServiceUpdate } from './update-rules.ts';
 
 export type Service = KubeObject<ServiceSpec, ServiceStatus>;
 
-export const serviceKind: Kind = {
+export const serviceKind: Kind<'services'> = {
   kind: 'Service',
   apiVersion: 'v1',
   plural: 'services',

@@ -40,7 +40,7 @@ export const claimStatus = struct(
 export type ClaimStatus = t.TypeOf<typeof claimStatus>;
 export type VolumeClaim = KubeObject<ClaimSpec, ClaimStatus>;
 
-export const claimKind: Kind = {
+export const claimKind: Kind<'persistentvolumeclaims'> = {
   kind: 'PersistentVolumeClaim',
   apiVersion: 'v1',
   plural: 'persistentvolumeclaims',

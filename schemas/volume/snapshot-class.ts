@@ -17,7 +17,7 @@ export interface SnapshotClass extends KubeObject {
 /** On the class of snapshots that name none: one for each driver. */
 const DEFAULT_CLASS = 'snapshot.storage.kubernetes.io/is-default-class';
 
-export const snapshotClassKind: Kind = {
+export const snapshotClassKind: Kind<'volumesnapshotclasses'> = {
   kind: 'VolumeSnapshotClass',
   apiVersion: SNAPSHOT_API,
   plural: 'volumesnapshotclasses',

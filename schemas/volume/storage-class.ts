@@ -67,7 +67,7 @@ const storageClass = struct(
   },
 );
 
-export const storageClassKind: Kind = {
+export const storageClassKind: Kind<'storageclasses'> = {
   kind: 'StorageClass',
   apiVersion: API_VERSION,
   plural: 'storageclasses',

@@ -70,7 +70,8 @@ export function checkVolumeUpdate(
   findings: Findings,
 ): void {
   const [was, is] = [before.spec ?? {}, after.spec ?? {}];
-  const inSources = (spec: object) => Object.fromEntries(sources.map((name) => [name, (spec as any)[name]]));
+  const inSources = (spec: Record<string, unknown>) =>
+    Object.fromEntries(sources.map((name) => [name, spec[name]]));
   const changes = changesOf(inSources(was), inSources(is), 'spec');
   if (changes.length > 0) {
     const sentence = 'spec.persistentvolumesource is immutable after creation';

@@ -45,7 +45,7 @@ const jobStatus = struct(
 export type JobStatus = t.TypeOf<typeof jobStatus>;
 export type Job = KubeObject<JobSpec, JobStatus>;
 
-export const jobKind: Kind = {
+export const jobKind: Kind<'jobs'> = {
   kind: 'Job',
   apiVersion: 'batch/v1',
   plural: 'jobs',

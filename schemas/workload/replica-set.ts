@@ -40,7 +40,7 @@ export type ReplicaSetSpec = t.TypeOf<typeof replicaSetSpec>;
 export type ReplicaSetStatus = t.TypeOf<typeof replicaSetStatus>;
 export type ReplicaSet = KubeObject<ReplicaSetSpec, ReplicaSetStatus>;
 
-export const replicaSetKind: Kind = {
+export const replicaSetKind: Kind<'replicasets'> = {
   kind: 'ReplicaSet',
   apiVersion: 'apps/v1',
   plural: 'replicasets',

@@ -1,8 +1,9 @@
 // Which pods are bound to which node, and what they refer to: Kubernetes calls it the graph of its Node authorizer.
 // Kept up to date by the view, never listed. It may be a little behind; whoever refuses because of it lets it catch
 // up first.
+
 import { idOfKey } from '../../../messaging/identity.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
+import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { View } from '../../kernel/store/view.ts';
 import { referencedKeys } from './references.ts';
 
@@ -48,11 +49,11 @@ export class BoundPods {
     return [...(this.counts.get(node)?.keys() ?? [])].filter((key) => idOfKey(key).plural === CLAIMS);
   }
 
-  private set(key: string, pod: KubeObject | undefined): void {
+  private set(key: string, pod: Pod | undefined): void {
     const before = this.pods.get(key);
     if (before) this.count(before, -1);
     this.pods.delete(key);
-    const node = (pod?.spec as { nodeName?: string } | undefined)?.nodeName;
+    const node = pod?.spec?.nodeName;
     if (!pod || !node) return;
     const bound = { node, uid: pod.metadata.uid, keys: [...referencedKeys(pod)] };
     this.pods.set(key, bound);

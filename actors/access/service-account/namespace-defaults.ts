@@ -1,6 +1,6 @@
 // What every namespace keeps in existence: the `default` ServiceAccount and the ConfigMap `kube-root-ca.crt`.
 import { keyOf } from '../../../messaging/identity.ts';
-import { type ConfigMap, configMapKind } from '../../../schemas/config-map.ts';
+import { configMapKind } from '../../../schemas/config-map.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { DEFAULT_ACCOUNT, ROOT_CA, serviceAccountKind } from '../../../schemas/service-account.ts';
 import type { Watch } from '../../kernel/dispatch/watch.ts';
@@ -35,7 +35,7 @@ function rootCaWrites(namespace: string, view: View): Write[] {
   const certificate = rootCaOf(view);
   const metadata = { name: ROOT_CA, namespace };
   const key = keyOf({ plural: configMapKind.plural, namespace, name: ROOT_CA });
-  const stored = view.get(key)?.record.object as ConfigMap | undefined;
+  const stored = view.get(key)?.record.object;
   if (certificate === undefined || stored?.immutable || stored?.data?.['ca.crt'] === certificate) return [];
   const data = { 'ca.crt': certificate };
   if (stored) return [{ key, type: 'object.patch', body: { data } }];

@@ -1,5 +1,7 @@
 // Pod Security Admission: applies a namespace's labels to pods and workload templates, and validates those labels.
+
 import { keyOf } from '../../../messaging/identity.ts';
+import type { Untyped } from '../../../schemas/any.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
@@ -23,8 +25,8 @@ import { plural } from './subject.ts';
 /** Existing pods that are checked when a namespace's level changes. */
 const MAX_CHECKED_PODS = 3_000;
 
-const inSpec = ({ spec }: KubeObject<any>) => spec?.template;
-const TEMPLATES: Readonly<Record<string, (object: KubeObject<any>) => PodOrTemplate | undefined>> = {
+const inSpec = ({ spec }: KubeObject<Untyped>) => spec?.template;
+const TEMPLATES: Readonly<Record<string, (object: KubeObject<Untyped>) => PodOrTemplate | undefined>> = {
   pods: (pod) => pod,
   podtemplates: ({ template }) => template as PodOrTemplate,
   cronjobs: ({ spec }) => spec?.jobTemplate?.spec?.template,
@@ -101,7 +103,7 @@ function admitNamespace(
   const pods = sortedEntriesIn(view, 'pods', id.name);
   const namesByReasons = new Map<string, string[]>();
   for (const entry of pods.slice(0, MAX_CHECKED_PODS)) {
-    const pod = entry.record.object as Pod;
+    const pod = entry.record.object;
     entry.compact();
     const reasons = violationsOf(pod, enforce)
       .map(([reason]) => reason)

@@ -26,6 +26,7 @@ import {
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { ActorDefinition } from '../../kernel/registry/definition.ts';
 import { passiveActor } from '../../kernel/registry/passive.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { matchedVersion, matchesSelectors } from '../matching.ts';
 import { sortedEntriesIn } from '../namespaced.ts';
 import { reviewOf } from '../webhooks/review.ts';
@@ -34,14 +35,14 @@ import { type Violation, violationsOf } from './policy-evaluation.ts';
 type PolicySpec = NonNullable<AdmissionPolicy['spec']>;
 type BindingSpec = NonNullable<AdmissionPolicyBinding['spec']>;
 
-const OWN_KINDS = [admissionPolicyKind.plural, admissionPolicyBindingKind.plural];
+const OWN_KINDS: readonly string[] = [admissionPolicyKind.plural, admissionPolicyBindingKind.plural];
 const CODES: Readonly<Record<string, ErrorCode>> = {
   Forbidden: 'FORBIDDEN',
   RequestEntityTooLarge: 'TOO_LARGE',
 };
 
-const policyIn = summarize(({ record }) => (record.object as AdmissionPolicy).spec!);
-const bindingIn = summarize(({ record }) => record.object as AdmissionPolicyBinding);
+const policyIn = summarize(({ record }: ViewEntry<AdmissionPolicy>) => record.object.spec!);
+const bindingIn = summarize(({ record }: ViewEntry<AdmissionPolicyBinding>) => record.object);
 
 const enforcement: AdmissionPlugin = {
   name: admissionPolicyKind.kind,

@@ -51,7 +51,7 @@ function chargesOf(
   if (view.count(QUOTAS) === 0 || subresource === 'status') return [];
   const nowMs = world.clock.now();
   return sortedEntriesIn(view, QUOTAS, id.namespace).flatMap((entry) => {
-    const quota = entry.record.object as ResourceQuota;
+    const quota = entry.record.object;
     // The view may still show a deleted quota of the name that is being created.
     if (entry.key === keyOf(id)) return [];
     if (!kindsLimitedBy(entry).has(id.plural) || quota.metadata.deletionTimestamp) return [];

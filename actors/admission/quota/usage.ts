@@ -1,9 +1,8 @@
 // What an object uses of a quota, and what all stored objects of a namespace use.
-
 import { fromToken, idOfKey, toToken } from '../../../messaging/identity.ts';
+import type { UntypedObject } from '../../../schemas/any.ts';
 import { groupOf } from '../../../schemas/kind.ts';
 import { KINDS } from '../../../schemas/kinds.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
@@ -18,6 +17,7 @@ import type { Service } from '../../../schemas/service/kind.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { View } from '../../kernel/store/view.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { type Amounts, podTotal, sum } from '../amounts.ts';
 import { entriesIn } from '../namespaced.ts';
 
@@ -49,10 +49,12 @@ export function limitedKinds({ hard = {} }: QuotaSpec = {}): Set<string> {
   );
 }
 
-export const kindsLimitedBy = summarize(({ record }) => limitedKinds((record.object as ResourceQuota).spec));
+export const kindsLimitedBy = summarize(({ record }: ViewEntry<ResourceQuota>) =>
+  limitedKinds(record.object.spec),
+);
 export const usageIn = summarize(({ key, record }) => usageOf(idOfKey(key).plural, record.object));
 
-export function usageOf(plural: string, object: KubeObject<any, any>): Usage {
+export function usageOf(plural: string, object: UntypedObject): Usage {
   const counts = { [plural]: '1', [COUNT_NAMES.get(plural) ?? `count/${fromToken(plural)}`]: '1' };
   if (plural === 'pods') return podUsage(object, counts);
   if (plural === 'persistentvolumeclaims') return claimUsage(object, counts);

@@ -1,17 +1,20 @@
 // Calls a webhook or an extension API server from a host. A pod is reached through its node's agent over NATS, so a
 // host needs no route to the pod network and never dials a pod's address.
+
 import { RemoteConnection } from '../../../messaging/client/remote.ts';
 import { encode } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import { openStream, STREAM_CHANNELS } from '../../../messaging/stream/index.ts';
 import { subjectsOf } from '../../../messaging/subjects.ts';
 import type { HttpTarget } from '../../../messaging/system/http.ts';
+import type { Untyped } from '../../../schemas/any.ts';
 import { type ClientConfig, HTTPS_PORT } from '../../../schemas/extension/client-config.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
+import type { Node } from '../../../schemas/node.ts';
 import { type Backend, backendsOf, noBackend, noEndpoints } from '../../../schemas/service/backends.ts';
 import type { AdmissionHost } from '../../kernel/admission/plugin.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { View } from '../../kernel/store/view.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 
 export type Caller = Pick<AdmissionHost, 'world' | 'view' | 'cluster'>;
 type ServiceReference = NonNullable<ClientConfig['service']>;
@@ -23,8 +26,8 @@ interface Call {
   readonly isUnverified?: boolean;
 }
 
-const isSimulatedNode = summarize(({ record }) => {
-  const { status }: KubeObject<any, any> = record.object;
+const isSimulatedNode = summarize(({ record }: ViewEntry<Node>) => {
+  const { status } = record.object;
   return String(status?.nodeInfo?.containerRuntimeVersion).startsWith('simulated:');
 });
 
@@ -37,7 +40,7 @@ export function whySimulated({ service }: ClientConfig, { world, view }: Caller)
   if (!service || view.count('nodes') === 0) return undefined;
   for (const node of view.all('nodes')) if (!isSimulatedNode(node)) return undefined;
   const found = objectIn(view, 'services', service);
-  if (found && !found.spec.selector) return undefined;
+  if (found && !found.spec!.selector) return undefined;
   return `the pods of service ${service.namespace}/${service.name} are simulated and run no server`;
 }
 
@@ -80,7 +83,7 @@ export async function sendReview(
   { request, ...type }: { apiVersion: string; kind: string; request: object },
   timeoutSeconds: number,
   caller: Caller,
-): Promise<Record<string, any>> {
+): Promise<Record<string, Untyped>> {
   const uid = caller.world.random.uuid();
   const { status, text } = await call(
     config,
@@ -98,7 +101,7 @@ export async function sendReview(
 }
 
 /** The parser's own error would quote the text, which can hold a Secret. */
-export function parsed(text: string, what: string): any {
+export function parsed(text: string, what: string): Untyped {
   try {
     return JSON.parse(text);
   } catch {
@@ -116,7 +119,7 @@ async function connect(
   if (name === undefined) return { host, port };
   const { namespace } = service;
   const pod = objectIn(view, 'pods', { namespace, name });
-  if (!pod?.spec.nodeName) throw noEndpoints(service.name);
+  if (!pod?.spec?.nodeName) throw noEndpoints(service.name);
   const { up: outgoing, down: incoming } = STREAM_CHANNELS.portforward;
   const subject = subjectsOf(cluster).node(pod.spec.nodeName, 'portforward');
   const data = encode({ uid: pod.metadata.uid, namespace, name, port });
@@ -132,6 +135,6 @@ function backendsIn(view: View, reference: ServiceReference): Backend[] {
   return backendsOf(service, objectIn(view, 'endpoints', reference), reference.port ?? HTTPS_PORT);
 }
 
-function objectIn(view: View, plural: string, { namespace, name }: ServiceReference): any {
+function objectIn<Plural extends string>(view: View, plural: Plural, { namespace, name }: ServiceReference) {
   return view.get(keyOf({ plural, namespace, name }))?.record.object;
 }

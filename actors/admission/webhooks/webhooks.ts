@@ -1,5 +1,7 @@
 // The two kinds of admission webhook configuration, and the plugins that call their webhooks.
+
 import * as E from 'fp-ts/lib/Either.js';
+import type { Untyped } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { REVIEW_VERSIONS } from '../../../schemas/extension/client-config.ts';
 import {
@@ -23,11 +25,12 @@ import {
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { ActorDefinition } from '../../kernel/registry/definition.ts';
 import { passiveActor } from '../../kernel/registry/passive.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { matchedVersion, matchesConditions, matchesSelectors } from '../matching.ts';
 import { parsed, sendReview, whySimulated } from './call.ts';
 import { denial, reviewOf } from './review.ts';
 
-const webhooksIn = summarize(({ record }) => (record.object as WebhookConfiguration).webhooks ?? []);
+const webhooksIn = summarize(({ record }: ViewEntry<WebhookConfiguration>) => record.object.webhooks ?? []);
 
 export const WEBHOOK_CONFIGURATIONS: readonly ActorDefinition[] = [
   definitionOf(mutatingWebhookKind, {
@@ -152,7 +155,7 @@ async function invoke(
   const matched = await paced(host.world.clock, hook, () =>
     E.tryCatch(() => matchesConditions(hook, review), E.toError),
   );
-  let response: Record<string, any>;
+  let response: Record<string, Untyped>;
   let patch: unknown[];
   try {
     if (E.isLeft(matched)) throw matched.left;
@@ -173,7 +176,7 @@ async function invoke(
 }
 
 function patchIn(
-  { patch, patchType = 'JSONPatch' }: Record<string, any>,
+  { patch, patchType = 'JSONPatch' }: Record<string, unknown>,
   { reinvocationPolicy }: Webhook,
 ): unknown[] {
   if (!patch) return [];

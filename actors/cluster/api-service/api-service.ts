@@ -1,4 +1,5 @@
 // The APIService kind. Its actor checks the extension API server, and gateways proxy to the available ones.
+
 import { type CustomResourceDefinition, definitionKind } from '../../../schemas/custom/definition.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
 import { apiServiceKind, type APIService as ServiceObject } from '../../../schemas/extension/api-service.ts';
@@ -10,6 +11,7 @@ import { METRICS_VERSION } from '../../../schemas/usage.ts';
 import { type Caller, call, whySimulated } from '../../admission/webhooks/call.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { type Availability, apiServiceMachine, Checked } from './api-service-machine.ts';
 
 const CHECK_MS = 30_000;
@@ -22,8 +24,8 @@ const BUILT_IN = new Set([
   'authorization.k8s.io/v1',
 ]);
 
-const versionsIn = summarize(({ record }) => {
-  const { group, versions } = (record.object as CustomResourceDefinition).spec!;
+const versionsIn = summarize(({ record }: ViewEntry<CustomResourceDefinition>) => {
+  const { group, versions } = record.object.spec!;
   return versions.filter(({ served }) => served).map(({ name }) => `${group}/${name}`);
 });
 

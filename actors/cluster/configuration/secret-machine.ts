@@ -1,10 +1,11 @@
 // A Secret exists until it is deleted. A ServiceAccount token Secret also requests its token.
+
 import { setup } from 'xstate';
-import type { KubeObject } from '../../../schemas/object.ts';
+import type { Secret } from '../../../schemas/secret.ts';
 import { effect, machineTypes } from '../../kernel/registry/machine-types.ts';
 
 export const secretMachine = setup({
-  types: machineTypes<{ object: KubeObject }, { type: 'token.missing' }>(),
+  types: machineTypes<{ object: Secret }, { type: 'token.missing' }>(),
   actions: { fillToken: effect() },
 }).createMachine({
   id: 'secret',

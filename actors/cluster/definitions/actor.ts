@@ -19,10 +19,11 @@ import { defineKind } from '../../kernel/registry/define-kind.ts';
 import type { EffectScope } from '../../kernel/registry/definition.ts';
 import { hasHost } from '../../kernel/registry/hosted.ts';
 import type { View } from '../../kernel/store/view.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { definitionMachine } from './machine.ts';
 
-const specIn = summarize(({ record }) => {
-  const { group, names } = (record.object as Definition).spec!;
+const specIn = summarize(({ record }: ViewEntry<Definition>) => {
+  const { group, names } = record.object.spec!;
   return { group, kind: names.kind, plural: names.plural };
 });
 

@@ -4,6 +4,7 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
+import type { Node } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { keptRecord } from '../../kernel/store/kept.ts';
@@ -120,7 +121,6 @@ export function checkFree(
   if (isLiving) throw new TroupeError('ALREADY_EXISTS', `${role} "${name}" already exists`);
 }
 
-function isReady({ status }: KubeObject): boolean {
-  const { conditions = [] } = (status ?? {}) as { conditions?: { type: string; status: string }[] };
-  return isConditionTrue(conditions, 'Ready');
+function isReady({ status }: Node): boolean {
+  return isConditionTrue(status?.conditions, 'Ready');
 }

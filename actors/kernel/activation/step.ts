@@ -3,7 +3,16 @@
 // public `transition()` builds a throw-away actor for each event and costs five times as much; and it never uses
 // `createActor`, whose actions run before the new state could be stored and whose timers do not survive a restore.
 // A spec pins the behaviour of the xstate version in use, with two actors interleaved on the one scope.
-import { type AnyEventObject, type AnyMachineSnapshot, type AnyStateMachine, createActor } from 'xstate';
+
+import {
+  type AnyActorScope,
+  type AnyEventObject,
+  type AnyMachineSnapshot,
+  type AnyStateMachine,
+  createActor,
+  type StateValue,
+} from 'xstate';
+import type { AnyType, Untyped } from '../../../schemas/any.ts';
 
 /** An effect asked for by a machine, as data. */
 export interface Effect {
@@ -12,13 +21,13 @@ export interface Effect {
 }
 
 /** A machine's resting point, as it is stored. */
-export interface State<Context = any> {
+export interface State<Context = AnyType> {
   readonly value: unknown;
   readonly context: Context;
 }
 
 /** What a step asks for. */
-export interface Step<Context = any> extends State<Context> {
+export interface Step<Context = AnyType> extends State<Context> {
   /** False when the event meant nothing in this state: nothing is to be stored. */
   readonly changed: boolean;
   readonly effects: readonly Effect[];
@@ -32,7 +41,7 @@ export interface Step<Context = any> extends State<Context> {
 
 interface RequestedAction {
   readonly type: string;
-  readonly params?: any;
+  readonly params?: Untyped;
 }
 
 export type CheckStep = (context: unknown, actions: readonly RequestedAction[]) => void;
@@ -41,10 +50,10 @@ export type CheckStep = (context: unknown, actions: readonly RequestedAction[]) 
 const MAX_MICROSTEPS = 100;
 
 /** Runs one machine definition for any number of actors. */
-export class Stepper<Context = any, Event extends AnyEventObject = AnyEventObject> {
+export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventObject> {
   private readonly machine: AnyStateMachine;
   private readonly check: CheckStep | undefined;
-  private readonly scope: any;
+  private readonly scope: AnyActorScope;
   private readonly resolved = new Map<string, AnyMachineSnapshot>();
   private first: State<Context> | undefined;
   private asked: RequestedAction[] = [];
@@ -112,7 +121,7 @@ export class Stepper<Context = any, Event extends AnyEventObject = AnyEventObjec
     const key = typeof value === 'string' ? value : JSON.stringify(value);
     let resolved = this.resolved.get(key);
     if (!resolved) {
-      resolved = this.machine.resolveState({ value, context } as any) as AnyMachineSnapshot;
+      resolved = this.machine.resolveState({ value: value as StateValue, context }) as AnyMachineSnapshot;
       this.resolved.set(key, resolved);
     }
     return { ...resolved, context } as AnyMachineSnapshot;
@@ -146,7 +155,7 @@ export class Stepper<Context = any, Event extends AnyEventObject = AnyEventObjec
       arm,
       disarm,
       done: snapshot.status === 'done',
-      settled: snapshot.status === 'done' || snapshot.hasTag('settled' as never),
+      settled: snapshot.status === 'done' || snapshot.hasTag('settled'),
     };
   }
 }
@@ -155,10 +164,10 @@ export class Stepper<Context = any, Event extends AnyEventObject = AnyEventObjec
 function entryActions(snapshot: AnyMachineSnapshot): RequestedAction[] {
   const asked: RequestedAction[] = [];
   const input = { context: snapshot.context, event: { type: 'record.loaded' } };
-  for (const node of snapshot._nodes as any[]) {
+  for (const node of snapshot._nodes as Untyped[]) {
     for (const action of node.entry) {
       // A named assign or enqueueActions has done its work in the step that entered the state.
-      if ((snapshot.machine.implementations.actions[action.type ?? action] as any)?.resolve) continue;
+      if ((snapshot.machine.implementations.actions[action.type ?? action] as Untyped)?.resolve) continue;
       if (typeof action === 'string') asked.push({ type: action });
       else if (typeof action === 'object') {
         const params = typeof action.params === 'function' ? action.params(input) : action.params;
@@ -175,7 +184,7 @@ function entryActions(snapshot: AnyMachineSnapshot): RequestedAction[] {
 }
 
 function delayOf(snapshot: AnyMachineSnapshot, delay: unknown): number {
-  const named = typeof delay === 'string' ? (snapshot.machine.implementations as any).delays[delay] : delay;
+  const named: unknown = typeof delay === 'string' ? snapshot.machine.implementations.delays[delay] : delay;
   const input = { context: snapshot.context, event: { type: 'record.loaded' } };
   return typeof named === 'function' ? named(input, undefined) : Number(named);
 }

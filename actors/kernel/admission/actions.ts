@@ -1,7 +1,9 @@
 // Admission of subresources that are actions rather than writes of a stored object: exec, eviction, scale and so on.
 // It runs on the host that receives the request, with the plugins that list CONNECT.
+
 import type { ApiAddress } from '../../../messaging/subjects.ts';
 import { isDryRun } from '../../../messaging/verb-options.ts';
+import type { Untyped } from '../../../schemas/any.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { isPlainObject } from '../../../schemas/shape.ts';
 import type { Registry } from '../registry/registry.ts';
@@ -39,7 +41,7 @@ export async function admitAction(
   if (!ACTIONS[verb] || isRead || chain.length === 0) return given.body;
   const [operation, subresource, apiVersion, type] = ACTIONS[verb];
   const { kind } = host.registry.get(id.plural)!;
-  const fields: Record<string, any> = isPlainObject(body) ? body : {};
+  const fields: Record<string, Untyped> = isPlainObject(body) ? body : {};
   const metadata = { name: id.name, namespace: id.namespace, ...fields.metadata };
   const object = {
     ...fields,

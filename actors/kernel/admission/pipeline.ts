@@ -124,7 +124,7 @@ export async function admit(
   return afterCommit.length > 0 ? { ...decision, afterCommit } : decision;
 }
 
-function resume<T>(steps: Generator<unknown, unknown, any>, value?: unknown): T {
+function resume<T>(steps: Generator<unknown, unknown, unknown>, value?: unknown): T {
   return orRefuse(() => steps.next(value).value as T);
 }
 

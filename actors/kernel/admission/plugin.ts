@@ -1,9 +1,10 @@
 // Admission plugins: what a kind's definition contributes to the writes of any kind.
+
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { UserInfo } from '../../../schemas/access/user.ts';
+import type { AnyType, UntypedObject } from '../../../schemas/any.ts';
 import type { Kind } from '../../../schemas/kind.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 import type { Notes } from '../events/notes.ts';
 import type { Router } from '../sharding/router.ts';
 import type { View } from '../store/view.ts';
@@ -25,7 +26,7 @@ export interface AdmissionHost {
   readonly router: Router;
 }
 
-export interface AdmissionRequest<T = KubeObject<any, any>> {
+export interface AdmissionRequest<T = UntypedObject> {
   readonly id: ActorId;
   /** In the version of the request. */
   readonly kind: Kind;
@@ -63,7 +64,7 @@ export type CommitListener = (result: number | undefined | 'unsure') => void;
 /**
  * A hook denies a request by throwing a TroupeError. It may be asynchronous, and runs again when a commit is retried.
  */
-export interface AdmissionPlugin<T = any> {
+export interface AdmissionPlugin<T = AnyType> {
   readonly name: string;
   /** Plurals of the kinds that it admits. Default: all. */
   readonly kinds?: readonly string[];

@@ -13,7 +13,6 @@ import {
   parseSelector,
   type Selector,
 } from '../../../schemas/selector.ts';
-import type { View } from '../store/view.ts';
 import type { ViewEntry } from '../store/view-entry.ts';
 
 export interface Criteria {
@@ -56,7 +55,11 @@ export function inNamespace(key: string, namespace: string): boolean {
 }
 
 /** The matching objects in key order. Values are decoded only for selectors. */
-export function selected(source: Pick<View, 'all'>, plural: string, criteria: Criteria): ViewEntry[] {
+export function selected(
+  source: { all(plural: string): Iterable<ViewEntry> },
+  plural: string,
+  criteria: Criteria,
+): ViewEntry[] {
   const found: ViewEntry[] = [];
   const hasSelector = criteria.labels !== undefined || criteria.fields !== undefined;
   for (const seen of source.all(plural)) {

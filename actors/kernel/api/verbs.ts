@@ -234,7 +234,7 @@ function withPropagation(object: KubeObject, policy: string | undefined): KubeOb
 }
 
 /** The object with the time of its end, or itself when it is to end as soon already. */
-export function withEnd(object: KubeObject, graceSeconds: number | undefined, nowMs: number): KubeObject {
+export function withEnd<T extends KubeObject>(object: T, graceSeconds: number | undefined, nowMs: number): T {
   const usual = (object.spec as { terminationGracePeriodSeconds?: number } | undefined)
     ?.terminationGracePeriodSeconds;
   const grace = graceSeconds ?? Math.min(usual ?? 0, MAX_GRACE);

@@ -3,6 +3,7 @@
 
 import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
+import type { AnyType } from '../../../schemas/any.ts';
 import type { Selector } from '../../../schemas/selector.ts';
 import type { View } from '../store/view.ts';
 import type { ViewEntry } from '../store/view-entry.ts';
@@ -19,7 +20,7 @@ export interface Reconciled {
   readonly read?: number;
 }
 
-export interface ObserveScope<Context = any> {
+export interface ObserveScope<Context = AnyType> {
   readonly self: ActorId;
   /** The actor's state, context and revision. They can be newer than the view. */
   readonly value: unknown;
@@ -40,7 +41,7 @@ export interface ObserveScope<Context = any> {
  * actor's own object. A step that leaves state and context equal writes nothing; its effects still run, and the next
  * reconcile waits for them.
  */
-export type Observe<Context = any> = (scope: ObserveScope<Context>) => AnyEventObject | undefined;
+export type Observe<Context = AnyType> = (scope: ObserveScope<Context>) => AnyEventObject | undefined;
 
 /** A rule for the objects of every kind, such as garbage collection. It goes before the kind's own `observe`. */
 export interface SharedRule extends SourceWatch {

@@ -3,6 +3,7 @@
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
+import type { AnyType } from '../../../schemas/any.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { Selector } from '../../../schemas/selector.ts';
 import type { KernelLimits } from '../limits.ts';
@@ -26,14 +27,14 @@ export interface KindWatch {
 }
 
 /** Objects in the actor's namespace whose labels match its selector. */
-export interface SelectorWatch<Own = any> extends KindWatch {
+export interface SelectorWatch<Own = AnyType> extends KindWatch {
   readonly selector: (object: Own, entry: ViewEntry) => Selector | undefined;
   /** Leaves out the watched objects for which it is false. */
   readonly filter?: (entry: ViewEntry) => boolean;
 }
 
 /** Objects that the actor names. They need not exist. */
-export interface ReferenceWatch<Own = any> extends KindWatch {
+export interface ReferenceWatch<Own = AnyType> extends KindWatch {
   readonly references: (object: Own, entry: ViewEntry) => readonly ObjectName[];
 }
 
@@ -43,7 +44,7 @@ export interface ReferenceWatch<Own = any> extends KindWatch {
  */
 export interface MappedWatch extends KindWatch {
   readonly actors: (
-    object: any,
+    object: AnyType,
     at: { readonly entry: ViewEntry; readonly view: View },
   ) => Iterable<ObjectName>;
 }
@@ -71,7 +72,7 @@ export interface SourceWatch {
   readonly source: (host: SourceHost, notify: Notify) => () => void;
 }
 
-export type Watch<Own = any> = SelectorWatch<Own> | ReferenceWatch<Own> | MappedWatch | SourceWatch;
+export type Watch<Own = AnyType> = SelectorWatch<Own> | ReferenceWatch<Own> | MappedWatch | SourceWatch;
 
 /** A kind of which the actor is the controller, as `metadata.ownerReferences` says. */
 export type Owns = KindRef | KindWatch;

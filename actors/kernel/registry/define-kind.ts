@@ -3,6 +3,7 @@
 import type * as t from 'io-ts';
 import type { AnyEventObject, AnyStateMachine, ContextFrom, StateValueFrom } from 'xstate';
 import type { TypedKind } from '../../../messaging/client/handle.ts';
+import type { AnyType } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import { decodeOrThrow, orThrow } from '../../../schemas/or-throw.ts';
@@ -29,7 +30,7 @@ export interface KindOptions<M extends AnyStateMachine>
   readonly schema: Kind;
   readonly machine: M;
   /** Codec of the events that other actors and the kind's effects send to it. */
-  readonly events?: t.Type<any, any, unknown>;
+  readonly events?: t.Type<AnyType, AnyType, unknown>;
   readonly effects?: NoInfer<EffectsOf<M>>;
   readonly status?: (state: {
     readonly value: StateValueFrom<M>;
@@ -62,7 +63,9 @@ export function defineKind<
 >(
   options: UserKindOptions<Spec, M, Event, Status>,
 ): ActorDefinition & TypedKind<ObjectOf<Spec, Status>, Event>;
-export function defineKind(options: KindOptions<any> | UserKindOptions<any, any, any, any>): ActorDefinition {
+export function defineKind(
+  options: KindOptions<AnyType> | UserKindOptions<AnyType, AnyType, AnyType, AnyType>,
+): ActorDefinition {
   const { schema, events, effects, ...rest } = 'schema' in options ? options : fromUserOptions(options);
   const article = /^[AEIOU]/.test(schema.kind) ? 'an' : 'a';
   return {

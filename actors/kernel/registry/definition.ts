@@ -5,6 +5,7 @@ import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, Headers, World } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
+import type { AnyType, Untyped, UntypedObject } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -29,14 +30,14 @@ export interface ActorContext {
 export type { Occurrence };
 
 /** The services available to an effect. Effects must be idempotent and leave decisions to the machine. */
-export interface EffectScope {
+export interface EffectScope<Own = KubeObject> {
   /** Aborted when this host stops. */
   readonly signal: AbortSignal;
   readonly self: ActorId;
   readonly uid: string;
   /** The revision of the commit that requested this effect. */
   readonly fence: number;
-  readonly object: KubeObject;
+  readonly object: Own;
   readonly world: World;
   readonly cluster: string;
   /** This process's read model of all objects. */
@@ -58,7 +59,10 @@ export interface EffectScope {
 }
 
 /** Performs one effect. Its result is sent back to the actor as an event. */
-export type PerformEffect = (params: any, scope: EffectScope) => Promise<AnyEventObject | undefined>;
+export type PerformEffect<Own = KubeObject> = (
+  params: AnyType,
+  scope: EffectScope<Own>,
+) => Promise<AnyEventObject | undefined>;
 
 /** What a kind's own verbs may use of the host that received the request. */
 export interface VerbHost {
@@ -103,9 +107,9 @@ export type CheckLimits = (
 /** A subresource that changes fields which an ordinary update may not. It is written with `patch`. */
 export interface Subresource {
   /** The object after the request, to be admitted and validated. `body` is unvalidated. */
-  readonly update: (before: KubeObject<any, any>, body: any) => KubeObject<any, any>;
+  readonly update: (before: UntypedObject, body: Untyped) => UntypedObject;
   /** Replaces the kind's `checkUpdate`. */
-  readonly checkUpdate: (before: KubeObject<any, any>, after: KubeObject<any, any>) => void;
+  readonly checkUpdate: (before: UntypedObject, after: UntypedObject) => void;
 }
 
 export interface ActorLimits {
@@ -167,7 +171,7 @@ export interface ActorDefinition {
   readonly isHosted?: boolean;
   /** Throws when a step cannot be stored or performed. */
   readonly checkStep?: CheckStep;
-  readonly crd?: KubeObject<any, any>;
+  readonly crd?: UntypedObject;
   /** Its CustomResourceDefinition is being deleted, so no object may be created. */
   readonly isTerminating?: boolean;
   readonly limits?: Partial<ActorLimits>;

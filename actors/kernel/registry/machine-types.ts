@@ -1,16 +1,16 @@
 // Types and declared actions for the `setup()` of a kind's machine, so that it needs no casts.
 
 import type { StateMachine } from 'xstate';
+import type { UntypedObject } from '../../../schemas/any.ts';
 import type { ErrorCode } from '../../../schemas/errors.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 import type { DependentsOutdated } from '../dispatch/writes.ts';
 import type { Occurrence } from './definition.ts';
 
 /** The current objects of `owns` and `watches`. Sent when they, the spec or the state change. */
 export interface RelatedChanged {
   readonly type: 'related.changed';
-  readonly children: readonly KubeObject<any, any>[];
-  readonly watched: readonly KubeObject<any, any>[];
+  readonly children: readonly UntypedObject[];
+  readonly watched: readonly UntypedObject[];
 }
 
 /** Events that the kernel sends to every machine. */
@@ -67,6 +67,7 @@ export const kernelEffects = {
 
 /** The named actions of a machine, each with the type of its parameters. */
 export type ActionOf<M> =
+  // biome-ignore lint/suspicious/noExplicitAny: xstate's type has 14 parameters, and only one is of interest.
   M extends StateMachine<any, any, any, any, infer Action, any, any, any, any, any, any, any, any, any>
     ? Action
     : never;
@@ -87,5 +88,10 @@ type KernelEffect = {
 
 /** A kernel effect for `enqueue` inside `setup()`, where xstate does not know the machine's actions yet. */
 export function kernelEffect(action: KernelEffect[keyof KernelEffect]): () => void {
+  return ownEffect(action);
+}
+
+/** The same for an effect that the machine declares itself. */
+export function ownEffect(action: { readonly type: string; readonly params?: unknown }): () => void {
   return action as never;
 }

@@ -1,6 +1,8 @@
 // The options of `defineKind` for a user's kind, and their translation into those that the built-in kinds give.
+
 import type * as t from 'io-ts';
-import type { AnyStateMachine, ContextFrom, EventFromLogic, StateValueFrom } from 'xstate';
+import type { AnyEventObject, AnyStateMachine, ContextFrom, EventFromLogic, StateValueFrom } from 'xstate';
+import type { AnyType } from '../../../schemas/any.ts';
 import { customKind } from '../../../schemas/custom/custom-kind.ts';
 import { type CustomResourceDefinition, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
 import { shapeFor } from '../../../schemas/custom/io-ts-shape.ts';
@@ -68,7 +70,7 @@ export interface UserKindOptions<Spec extends t.Mixed, M extends AnyStateMachine
   readonly spec: Spec;
   readonly machine: M;
   /** The events that clients and other actors may send. The results of effects need not be listed. */
-  readonly events?: t.Type<any, Event, unknown>;
+  readonly events?: t.Type<AnyType, Event, unknown>;
   /** Run after the commit. What one returns is sent to the machine; what it throws arrives as `effect.failed`. */
   readonly effects?: NoInfer<UserEffects<M, ObjectOf<Spec>>>;
   /** Computed at every commit. Default: `{ phase: value }`. */
@@ -84,7 +86,7 @@ export interface UserKindOptions<Spec extends t.Mixed, M extends AnyStateMachine
   readonly columns?: readonly { readonly name: string; readonly path: string; readonly wide?: boolean }[];
 }
 
-type Options = UserKindOptions<t.Mixed, any, unknown, any>;
+type Options = UserKindOptions<t.Mixed, AnyType, unknown, AnyType>;
 
 const NAMES = ['group', 'version', 'kind', 'plural', 'shortNames', 'categories', 'namespaced', 'columns'];
 const OPTIONS = [
@@ -119,7 +121,7 @@ export function fromUserOptions(options: Options) {
     if (!watch.selector) throw refuse('a watch needs `references` or `selector`');
     return { kind: resolve(watch.kind), selector: (object) => orThrow(selectorOf(watch.selector(object))) };
   });
-  const effects = Object.entries<any>(options.effects ?? {}).map(
+  const effects = Object.entries<AnyType>(options.effects ?? {}).map(
     ([name, run]) => [name, performing(name, run, owns)] as const,
   );
   const crd = crdFor(options);
@@ -154,7 +156,7 @@ export function fromUserOptions(options: Options) {
 /** A failure also becomes an Event, so that `describe` shows why the actor does not progress. */
 function performing(
   name: string,
-  run: (params: unknown, scope: UserScope<any>) => Promise<any>,
+  run: (params: unknown, scope: UserScope<KubeObject>) => Promise<AnyEventObject | undefined>,
   owns: readonly Kind[],
 ): PerformEffect {
   return async (params, scope) => {

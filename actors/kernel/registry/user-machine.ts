@@ -1,6 +1,7 @@
 // Prepares a user's machine for the kernel, and refuses the xstate features that cannot work on a stored actor.
 
 import { type AnyStateMachine, type AnyStateNode, createMachine } from 'xstate';
+import type { AnyType, Untyped } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { CheckStep } from '../activation/step.ts';
 import { effect, kernelEffects } from './machine-types.ts';
@@ -28,13 +29,13 @@ export function prepareMachine(
 ): AnyStateMachine {
   if (!given?.config) throw new TroupeError('INVALID', `${kind}: machine must be an xstate 5 machine`);
   const { context } = given.config;
-  const initial = (args: any) => ({
+  const initial = (args: { input?: object }) => ({
     ...(typeof context === 'function' ? context(args) : context),
     ...args.input,
   });
   const machine: AnyStateMachine = createMachine(
-    { ...given.config, context: initial } as any,
-    given.implementations as any,
+    { ...given.config, context: initial } as AnyType,
+    given.implementations as AnyType,
   );
   const nodes = nodesOf(machine.root);
   const problems = nodes.flatMap((node) =>
@@ -56,7 +57,7 @@ function nodesOf(node: AnyStateNode): AnyStateNode[] {
   return [node, ...Object.values(node.states).flatMap(nodesOf)];
 }
 
-function nameOf(action: any): string | undefined {
+function nameOf(action: Untyped): string | undefined {
   return typeof action === 'function' ? undefined : (action.type ?? action);
 }
 
@@ -80,7 +81,11 @@ function problemsIn(node: AnyStateNode, effects: readonly string[]): string[] {
   ].filter((problem) => typeof problem === 'string');
 }
 
-function problemWith(action: any, machine: AnyStateMachine, effects: readonly string[]): string | undefined {
+function problemWith(
+  action: Untyped,
+  machine: AnyStateMachine,
+  effects: readonly string[],
+): string | undefined {
   const name = nameOf(action);
   const body = name === undefined ? action : machine.implementations.actions[name];
   if (body === undefined || body === effect()) {
@@ -94,7 +99,7 @@ function problemWith(action: any, machine: AnyStateMachine, effects: readonly st
 }
 
 /** A stored timer keeps only its id, and fires as an event of that type. */
-function timerProblem({ event, id }: { event: any; id?: string }): string | undefined {
+function timerProblem({ event, id }: { event: { type?: string }; id?: string }): string | undefined {
   if (
     id !== undefined &&
     event.type === id &&
@@ -104,7 +109,7 @@ function timerProblem({ event, id }: { event: any; id?: string }): string | unde
   return 'a delayed raise needs an id equal to its event type, and no payload; or use `after`';
 }
 
-function readsEvent({ params }: any): boolean {
+function readsEvent({ params }: Untyped): boolean {
   let isRead = false;
   const args = {
     context: {},

@@ -1,7 +1,9 @@
 // What the effects of a user's kind can do, and the event by which its machine follows related objects.
+
 import type { AnyEventObject } from 'xstate';
 import type { TypedKind } from '../../../messaging/client/handle.ts';
 import { hashOf, idOfKey, keyOf } from '../../../messaging/identity.ts';
+import type { UntypedObject } from '../../../schemas/any.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -22,9 +24,9 @@ export interface UserScope<Own> extends Pick<EffectScope, 'signal' | 'uid' | 'fe
    * Creates or updates children by server-side apply, in the owner's namespace and with the owner as controller.
    * Errors: `FORBIDDEN` for a kind that is not in `owns`, `CONFLICT` for an existing object that it does not own.
    */
-  apply(...children: readonly KubeObject<any, any>[]): Promise<void>;
+  apply(...children: readonly UntypedObject[]): Promise<void>;
   /** Deletes children. One that does not exist is skipped. Errors: as for `apply`. */
-  delete(...children: readonly KubeObject<any, any>[]): Promise<void>;
+  delete(...children: readonly UntypedObject[]): Promise<void>;
   /** Sends an event to another actor, and resolves to its object after the commit. */
   send<Other, Event>(kind: TypedKind<Other, Event>, name: ObjectName, event: NoInfer<Event>): Promise<Other>;
 }

@@ -1,13 +1,15 @@
 // Records that no actor stands behind, such as claims and tokens: stored beside those of actors, read and written by
 // compare and set. Decides nothing.
+
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, ReadOptions } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { type ActorRecord, decodeRecord, encodeRecord } from './record.ts';
 
-export interface Kept {
-  readonly record: ActorRecord;
+export interface Kept<T = KubeObject> {
+  readonly record: ActorRecord<T>;
   readonly revision: number;
 }
 
@@ -20,15 +22,16 @@ export function keptRecord(object: KubeObject): ActorRecord {
   return { object, actor };
 }
 
-export async function readKept(
+export async function readKept<Plural extends string>(
   bucket: Pick<Bucket, 'get'>,
-  id: ActorId,
+  id: ActorId<Plural>,
   options?: ReadOptions,
-): Promise<Kept | undefined> {
+): Promise<Kept<ObjectOfPlural<Plural>> | undefined> {
   const key = keyOf(id);
   const entry = await bucket.get(key, options);
   if (entry?.operation !== 'put') return undefined;
-  return { record: decodeRecord(entry.value, key), revision: entry.revision };
+  const record = decodeRecord(entry.value, key) as ActorRecord<ObjectOfPlural<Plural>>;
+  return { record, revision: entry.revision };
 }
 
 /**

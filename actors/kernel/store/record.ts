@@ -70,8 +70,8 @@ export function fencesAfter(
   return Object.fromEntries(fences.slice(0, REMEMBERED_SENDERS));
 }
 
-export interface ActorRecord {
-  readonly object: KubeObject;
+export interface ActorRecord<T = KubeObject> {
+  readonly object: T;
   readonly actor: ActorState;
 }
 

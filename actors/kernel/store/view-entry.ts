@@ -1,12 +1,15 @@
 // One entry of a view, and a change to it.
+
 import type { Entry } from '../../../messaging/ports.ts';
+import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
+import type { KubeObject } from '../../../schemas/object.ts';
 import { type ActorRecord, decodeRecord } from './record.ts';
 
 /** Each update of a custom kind brings new readers, and those of the old definition are never asked again. */
 const MAX_SUMMARIES = 64;
 
 /** One key as the view knows it. Values are decoded when somebody looks. */
-export class ViewEntry {
+export class ViewEntry<T = KubeObject> {
   readonly key: string;
   readonly revision: number;
   readonly createdAt: number;
@@ -30,15 +33,15 @@ export class ViewEntry {
     return this.value.length;
   }
 
-  get record(): ActorRecord {
+  get record(): ActorRecord<T> {
     this.decoded ??= decodeRecord(this.value, this.key);
-    return this.decoded;
+    return this.decoded as ActorRecord<T>;
   }
 
   /** The result of `read`, computed once for this entry. */
-  summary<T>(read: (entry: ViewEntry) => T): T {
+  summary<Summary>(read: (entry: ViewEntry<T>) => Summary): Summary {
     const known = this.summaries?.indexOf(read) ?? -1;
-    if (known >= 0) return this.summaries![known + 1] as T;
+    if (known >= 0) return this.summaries![known + 1] as Summary;
     const summary = read(this);
     if (!this.summaries || this.summaries.length >= 2 * MAX_SUMMARIES) this.summaries = [];
     this.summaries.push(read, summary);
@@ -51,11 +54,22 @@ export class ViewEntry {
   }
 }
 
-export interface Change {
+/** An entry of the kind with this plural name. Only objects that passed their kind's codec are stored. */
+export type EntryOf<Plural extends string> = ViewEntry<ObjectOfPlural<Plural>>;
+
+export interface Change<T = KubeObject> {
   readonly key: string;
   readonly revision: number;
   /** Undefined when the key was deleted. */
-  readonly now: ViewEntry | undefined;
+  readonly now: ViewEntry<T> | undefined;
   /** Undefined when the key was not there. */
-  readonly before: ViewEntry | undefined;
+  readonly before: ViewEntry<T> | undefined;
+}
+
+/** Narrows a change to one kind. */
+export function isChangeOf<Plural extends string>(
+  change: Change<unknown>,
+  plural: Plural,
+): change is Change<ObjectOfPlural<Plural>> & { readonly key: `${Plural}.${string}` } {
+  return change.key.startsWith(`${plural}.`);
 }

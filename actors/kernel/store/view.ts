@@ -2,10 +2,11 @@
 // table of nodes and the index of deadlines read it, so that nothing ever scans the store on a timer. It may lag behind
 // the store; whoever needs a consistent read first waits for the revision it must have seen.
 
-import { idOfKey } from '../../../messaging/identity.ts';
+import { idOfKey, type ObjectKey } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Entry, Trace, WatchOptions } from '../../../messaging/ports.ts';
 import { backOff } from '../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
+import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import { KERNEL_LIMITS } from '../limits.ts';
 import { Backlog, type PastChange } from './backlog.ts';
 import { type ChangeListener, ChangeListeners } from './change-listeners.ts';
@@ -13,7 +14,7 @@ import type { LogEvent } from './compacted-log.ts';
 import { Freshness } from './freshness.ts';
 import { Recent } from './recent.ts';
 import type { ActorRecord } from './record.ts';
-import { type Change, ViewEntry } from './view-entry.ts';
+import { type Change, type EntryOf, ViewEntry } from './view-entry.ts';
 
 const FIRST_RETRY_MS = 100;
 const MOST_RETRY_MS = 5_000;
@@ -88,13 +89,13 @@ export class View {
     return this.whole;
   }
 
-  get(key: string): ViewEntry | undefined {
-    return this.kinds.get(pluralOf(key))?.get(key);
+  get<Plural extends string>(key: ObjectKey<Plural>): EntryOf<Plural> | undefined {
+    return this.kinds.get(pluralOf(key))?.get(key) as EntryOf<Plural> | undefined;
   }
 
   /** All keys of one kind, in the order of their keys' first appearance. */
-  all(plural: string): Iterable<ViewEntry> {
-    return this.kinds.get(plural)?.values() ?? [];
+  all<Plural extends string>(plural: Plural): Iterable<EntryOf<Plural>> {
+    return (this.kinds.get(plural)?.values() ?? []) as Iterable<EntryOf<Plural>>;
   }
 
   count(plural: string): number {
@@ -131,8 +132,11 @@ export class View {
   }
 
   /** Calls for each change, of `plurals` if given, after the view has applied it. Returns the way to stop. */
-  onChange(listener: ChangeListener, plurals?: readonly string[]): () => void {
-    return this.listeners.add(listener, plurals);
+  onChange<Plural extends string>(
+    listener: (change: Change<ObjectOfPlural<Plural>>) => void,
+    plurals?: readonly Plural[],
+  ): () => void {
+    return this.listeners.add(listener as ChangeListener, plurals);
   }
 
   /** Like `onChange`, but called after those listeners, when every index has taken the change in. */
@@ -141,7 +145,10 @@ export class View {
   }
 
   /** The same for these kinds alone, and first for each record that is there, as if it had just come. */
-  onEach(plurals: readonly string[], listener: (change: Change) => void): () => void {
+  onEach<Plural extends string>(
+    plurals: readonly Plural[],
+    listener: (change: Change<ObjectOfPlural<Plural>>) => void,
+  ): () => void {
     for (const plural of plurals) {
       for (const now of this.all(plural)) {
         listener({ key: now.key, revision: now.revision, now, before: undefined });

@@ -99,11 +99,13 @@ export class AgentTelemetry {
         stopPodSandbox: byId,
         removePodSandbox: byId,
       };
-    const get = (target: any, name: keyof Runtime) => {
-      const member = target[name];
+    const get = (target: Runtime, name: keyof Runtime) => {
+      const member: unknown = target[name];
       if (typeof member !== 'function') return member;
-      return (...args: any[]) => {
-        const worker = (podOf[name] as ((...args: any[]) => PodWorker | undefined) | undefined)?.(...args);
+      return (...args: unknown[]) => {
+        const worker = (podOf[name] as ((...args: unknown[]) => PodWorker | undefined) | undefined)?.(
+          ...args,
+        );
         const parent = worker && this.traceparentOf(worker);
         if (!parent) return member.apply(target, args);
         const method = name[0]!.toUpperCase() + name.slice(1);

@@ -1,7 +1,6 @@
 // The rules of a disruption budget, as Kubernetes' disruption controller and its eviction have them: how many pods have
 // to stay, how many may leave, and what is said to one that may not. Pure.
-import type { BudgetSpec } from '../../../schemas/disruption-budget.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
+import type { BudgetSpec, DisruptionBudget } from '../../../schemas/disruption-budget.ts';
 import { shareOf } from '../../../schemas/share.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { State } from '../../kernel/activation/step.ts';
@@ -14,7 +13,7 @@ interface Disrupted {
 }
 
 export interface BudgetContext {
-  readonly object: KubeObject;
+  readonly object: DisruptionBudget;
   readonly counted?: Counted;
   /** Pods that were granted to leave and that the view does not show leaving yet, by name. */
   readonly disrupted: Readonly<Record<string, Disrupted>>;
@@ -63,7 +62,7 @@ export interface Sums {
 
 export function sumsOf({ object, counted, disrupted }: BudgetContext): Sums {
   const expectedPods = counted?.expected ?? 0;
-  const desiredHealthy = desiredOf((object.spec ?? {}) as BudgetSpec, expectedPods);
+  const desiredHealthy = desiredOf(object.spec ?? {}, expectedPods);
   const currentHealthy = (counted?.healthy ?? []).filter((name) => !Object.hasOwn(disrupted, name)).length;
   const allowed = expectedPods > 0 ? Math.max(0, currentHealthy - desiredHealthy) : 0;
   return { expectedPods, currentHealthy, desiredHealthy, disruptionsAllowed: allowed };
@@ -85,7 +84,7 @@ export function verdictOn(
   context: BudgetContext,
 ): ClaimAnswer & { readonly free: boolean } {
   const { object, disrupted } = context;
-  const { unhealthyPodEvictionPolicy: policy } = (object.spec ?? {}) as BudgetSpec;
+  const { unhealthyPodEvictionPolicy: policy } = object.spec ?? {};
   const { name } = object.metadata;
   const { currentHealthy, desiredHealthy, disruptionsAllowed } = sumsOf(context);
   const isEnough = isCurrent(context) && desiredHealthy > 0 && currentHealthy >= desiredHealthy;

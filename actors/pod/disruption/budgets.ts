@@ -4,10 +4,11 @@ import type { AnyEventObject } from 'xstate';
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';
 import { findKind } from '../../../schemas/kinds.ts';
+import type { Node } from '../../../schemas/node.ts';
 import type { KubeObject, OwnerReference } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
-import { podKind } from '../../../schemas/pod/kind.ts';
+import { type Pod, podKind } from '../../../schemas/pod/kind.ts';
 import { labelSelectorIn, NOTHING, type Selector, selectorOf } from '../../../schemas/selector.ts';
 import { deploymentKind } from '../../../schemas/workload/deployment.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';
@@ -90,9 +91,8 @@ function scaleOf(
   return { uid, replicas: typeof owner.replicas === 'number' ? owner.replicas : undefined };
 }
 
-export function isPodReady({ status }: Pick<KubeObject, 'status'>): boolean {
-  const { conditions = [] } = (status ?? {}) as { conditions?: { type: string; status: string }[] };
-  return isConditionTrue(conditions, 'Ready');
+export function isPodReady({ status }: Pick<Pod | Node, 'status'>): boolean {
+  return isConditionTrue(status?.conditions, 'Ready');
 }
 
 function podOf(pod: KubeObject): KnownPod {

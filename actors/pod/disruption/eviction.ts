@@ -6,6 +6,7 @@ import { wasApplied } from '../../../messaging/outcome.ts';
 import { checkedOptions, deleteOptionsOf, type Options } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
+import type { Pod } from '../../../schemas/pod/kind.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import { matches } from '../../../schemas/selector.ts';
 import { settleRefusal } from '../../kernel/api/refusals.ts';
@@ -105,8 +106,8 @@ function checkPreconditions(
 }
 
 /** One that waits, has ended or is leaving is missed by nobody. */
-function isBudgeted({ metadata, status }: KubeObject): boolean {
-  const { phase = 'Pending' } = (status ?? {}) as { phase?: string };
+function isBudgeted({ metadata, status }: Pick<Pod, 'metadata' | 'status'>): boolean {
+  const { phase = 'Pending' } = status ?? {};
   return metadata.deletionTimestamp === undefined && phase !== 'Pending' && !isTerminalPhase(phase);
 }
 

@@ -1,6 +1,6 @@
 // Why nodes do not take a pod, in one sentence as Kubernetes' scheduler has it: `0/3 nodes are available: …`.
 // Pure.
-import type { KubeObject } from '../../../schemas/object.ts';
+import type { Pod } from '../../../schemas/pod/kind.ts';
 
 /** What one node says to a pod it does not take. */
 export interface Refusal {
@@ -47,8 +47,8 @@ function unhelpful(refusals: readonly Refusal[]): string {
   return counted(why);
 }
 
-export function rankOf({ spec }: KubeObject): Rank {
-  const { priority = 0, preemptionPolicy = 'PreemptLowerPriority' } = (spec ?? {}) as Partial<Rank>;
+export function rankOf({ spec }: Pod): Rank {
+  const { priority = 0, preemptionPolicy = 'PreemptLowerPriority' } = spec ?? {};
   return { priority, preemptionPolicy };
 }
 

@@ -36,11 +36,11 @@ const slicesByService = new ViewIndex(endpointSliceKind.plural, (slice) =>
   servedBy(slice).map(({ namespace, name }) => `${namespace}/${name}`),
 );
 const slicesByNode = new ViewIndex(endpointSliceKind.plural, ({ record }) => [
-  ...new Set((record.object as EndpointSlice).endpoints.flatMap(({ nodeName }) => nodeName ?? [])),
+  ...new Set(record.object.endpoints.flatMap(({ nodeName }) => nodeName ?? [])),
 ]);
 
 /** All slices of a Service, including those of other controllers. */
-export function slicesOf(view: View, { namespace, name }: ActorId): ViewEntry[] {
+export function slicesOf(view: View, { namespace, name }: ActorId): ViewEntry<EndpointSlice>[] {
   return [...slicesByService.get(view, `${namespace}/${name}`).values()];
 }
 

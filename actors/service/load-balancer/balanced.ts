@@ -4,7 +4,7 @@ import * as t from 'io-ts';
 import type { Findings } from '../../../schemas/findings.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Service } from '../../../schemas/service/kind.ts';
-import type { ServiceSpec, ServiceStatus } from '../../../schemas/service/spec.ts';
+import type { ServiceSpec } from '../../../schemas/service/spec.ts';
 import { timestamp } from '../../../schemas/time.ts';
 
 /** The class of the built-in load balancer, which also serves those without a class. */
@@ -56,12 +56,9 @@ export function occurrenceFor({ address, problem }: Balanced) {
   return { type: 'Warning', reason: 'SyncLoadBalancerFailed', message } as const;
 }
 
-export function serviceStatus(
-  object: KubeObject,
-  balanced: KeptBalanced | undefined,
-): Record<string, unknown> {
-  const { spec, status = {} } = object as Service;
-  const { conditions = [], loadBalancer, ...rest } = status as ServiceStatus;
+export function serviceStatus(object: Service, balanced: KeptBalanced | undefined): Record<string, unknown> {
+  const { spec, status = {} } = object;
+  const { conditions = [], loadBalancer, ...rest } = status;
   if (spec?.type === 'LoadBalancer' && !isBalanced(spec)) return { loadBalancer: {}, ...status };
   const others = conditions.filter(({ type }) => type !== ASSIGNED);
   const { address, node } = balanced ?? {};

@@ -1,17 +1,18 @@
 // Which nodes can announce the address of a load balancer.
 
 import { isConditionTrue } from '../../../schemas/conditions.ts';
-import { NO_BALANCING, type NodeStatus } from '../../../schemas/node.ts';
+import { NO_BALANCING, type Node } from '../../../schemas/node.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { isPodReady } from '../../pod/disruption/budgets.ts';
 
 /** On nodes that are to be left out, as in Kubernetes. */
 const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';
 
 /** A cordoned node keeps its addresses: nothing is wrong with it. */
-export const mayAnnounce = summarize(({ record: { object: node } }): boolean => {
+export const mayAnnounce = summarize(({ record: { object: node } }: ViewEntry<Node>): boolean => {
   const { labels, deletionTimestamp } = node.metadata;
-  const { conditions = [] } = (node.status ?? {}) as NodeStatus;
+  const { conditions = [] } = node.status ?? {};
   const isUnable = isConditionTrue(conditions, NO_BALANCING);
   return deletionTimestamp === undefined && labels?.[EXCLUDED] === undefined && !isUnable && isPodReady(node);
 });

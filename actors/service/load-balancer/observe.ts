@@ -4,7 +4,7 @@ import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { configMapKind } from '../../../schemas/config-map.ts';
 import { nodeKind } from '../../../schemas/node.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
-import { type EndpointSlice, isStaying } from '../../../schemas/service/endpoint-slice.ts';
+import { isStaying } from '../../../schemas/service/endpoint-slice.ts';
 import { serviceKind } from '../../../schemas/service/kind.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
 import { ViewIndex } from '../../kernel/dispatch/view-index.ts';
@@ -76,7 +76,7 @@ export function observeBalancer(
 function nodesFor({ self, context, view }: ObserveScope<ServiceContext>): ReadonlySet<string> {
   const able = [...view.all(nodeKind.plural)].filter(mayAnnounce).map(({ key }) => idOfKey(key).name);
   if (context.object.spec?.externalTrafficPolicy !== 'Local') return new Set(able);
-  const endpoints = slicesOf(view, self).flatMap(({ record }) => (record.object as EndpointSlice).endpoints);
+  const endpoints = slicesOf(view, self).flatMap(({ record }) => record.object.endpoints);
   const local = new Set(endpoints.filter(isStaying).map(({ nodeName }) => nodeName));
   return new Set(able.filter((node) => local.has(node)));
 }

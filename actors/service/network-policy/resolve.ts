@@ -1,8 +1,7 @@
 // Resolves NetworkPolicies into the addresses and port numbers that the pods of one node may use.
 
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
-import type { NetworkPolicy, PolicyPeer, PolicyPort } from '../../../schemas/network-policy.ts';
-import type { Node } from '../../../schemas/node.ts';
+import type { PolicyPeer, PolicyPort } from '../../../schemas/network-policy.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { isSidecar } from '../../../schemas/pod/amounts.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
@@ -13,14 +12,15 @@ import { matches, selectorOf } from '../../../schemas/selector.ts';
 import { entriesIn, sortedEntriesIn } from '../../admission/namespaced.ts';
 import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { View } from '../../kernel/store/view.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { gatewayAddress } from '../../node/drivers/network/gateway.ts';
 import { blockSpans, includes, merged, spansOf } from './spans.ts';
 
 export const POLICIES = 'networkpolicies';
 
 /** The parts of a pod that policies depend on. Policies neither isolate nor select a pod on the host network. */
-export const endpointOf = summarize(({ record }) => {
-  const { metadata, spec, status } = record.object as Pod;
+export const endpointOf = summarize(({ record }: ViewEntry<Pod>) => {
+  const { metadata, spec, status } = record.object;
   if (!spec?.nodeName || spec.hostNetwork) return undefined;
   const hasEnded = isTerminalPhase(status?.phase);
   const containers = [...spec.containers, ...(spec.initContainers ?? []).filter(isSidecar)];
@@ -58,12 +58,7 @@ export function resolvePolicies(view: View, node: string): NodePolicies {
     local.sort((a, b) => (a.uid < b.uid ? -1 : 1));
     for (const { uid } of local) pods[uid] = {};
     for (const { record } of local.length > 0 ? sortedEntriesIn(view, POLICIES, namespace) : []) {
-      const {
-        podSelector,
-        policyTypes = [],
-        ingress = [],
-        egress = [],
-      } = (record.object as NetworkPolicy).spec!;
+      const { podSelector, policyTypes = [], ingress = [], egress = [] } = record.object.spec!;
       const selected = selector(podSelector);
       for (const pod of local.filter(({ labels }) => matches(selected, labels))) {
         const own = pods[pod.uid]!;
@@ -141,7 +136,7 @@ class Resolver {
       this.namespacesOf(namespace, peer).includes(DNS.namespace);
     if (to.length > 0 && !to.some(selects)) return [];
     const entry = this.view.get(keyOf({ plural: 'nodes', namespace: '', name: this.node }));
-    const podCIDR = (entry?.record.object as Node | undefined)?.spec?.podCIDR;
+    const podCIDR = entry?.record.object.spec?.podCIDR;
     if (!podCIDR) return [];
     return (['UDP', 'TCP'] as const).flatMap((protocol) => {
       const covers = ({ port = DNS.port, endPort }: PolicyPort) =>

@@ -1,10 +1,11 @@
 // What a claim does in the world: it asks a volume for itself, and nodes to make one or to make it larger. Each may be
 // repeated without harm; none decides anything.
+
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
 import { type Expand, ExpandAnswer, type VolumeSource } from '../../../schemas/protocols/volume.ts';
 import { bytesOf, formatBytes } from '../../../schemas/quantity.ts';
-import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
+import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../../kernel/registry/definition.ts';
 import { catchUp } from '../catch-up.ts';
@@ -17,7 +18,7 @@ import { provision } from './provision.ts';
 
 const volumeId = (name: string): ActorId => ({ plural: 'persistentvolumes', namespace: '', name });
 
-const bind: PerformEffect = async ({ volume }: { volume: string }, scope) => {
+const bind: PerformEffect<VolumeClaim> = async ({ volume }: { volume: string }, scope) => {
   const { namespace, name } = scope.self;
   const event = { type: 'volume.claim', claim: { namespace, name, uid: scope.uid }, spec: scope.object.spec };
   const answer = await askVolume(volume, event, scope);
@@ -34,7 +35,7 @@ const bind: PerformEffect = async ({ volume }: { volume: string }, scope) => {
 async function askVolume(
   volume: string,
   event: { type: string },
-  scope: EffectScope,
+  scope: EffectScope<VolumeClaim>,
 ): Promise<VolumeClaimAnswer | undefined> {
   try {
     return (await scope.ask(volumeId(volume), event)) as VolumeClaimAnswer;
@@ -45,7 +46,7 @@ async function askVolume(
   }
 }
 
-const expand: PerformEffect = async ({ volume }: { volume: string }, scope) => {
+const expand: PerformEffect<VolumeClaim> = async ({ volume }: { volume: string }, scope) => {
   const { view } = scope;
   const object = view.get(keyOf(volumeId(volume)))?.record.object;
   if (!object) return { type: 'claim.unexpanded', message: `persistentvolume "${volume}" not found` };
@@ -66,7 +67,7 @@ const expand: PerformEffect = async ({ volume }: { volume: string }, scope) => {
     };
   }
   const source = JSON.parse(JSON.stringify({ local, hostPath, nfs, csi })) as VolumeSource;
-  const sizeBytes = bytesOf((scope.object.spec as ClaimSpec).resources?.requests?.storage ?? '0');
+  const sizeBytes = bytesOf(scope.object.spec!.resources?.requests?.storage ?? '0');
   try {
     const secrets = await secretsFor(csi?.controllerExpandSecretRef, scope);
     const usage = csi && {
@@ -106,13 +107,13 @@ const expand: PerformEffect = async ({ volume }: { volume: string }, scope) => {
   }
 };
 
-const checkUses: PerformEffect = async (_params, scope) => {
+const checkUses: PerformEffect<VolumeClaim> = async (_params, scope) => {
   await catchUp(scope);
   const isUsed = storageTableOf(scope.view).isUsed(keyOf(scope.self));
   return isUsed ? undefined : { type: 'claim.unused' };
 };
 
-const note: PerformEffect = async (occurrence: Occurrence, scope) => {
+const note: PerformEffect<VolumeClaim> = async (occurrence: Occurrence, scope) => {
   scope.note(occurrence);
   return undefined;
 };

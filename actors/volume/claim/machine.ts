@@ -5,7 +5,7 @@
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
-import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
+import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
 import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
 import { CLAIM_PROTECTION, isEnding, isProtectedBy, letGo, protectedBy } from '../finalizers.ts';
@@ -15,7 +15,7 @@ import type { ClaimEvent, Order, Waits } from './events.ts';
 import { boundTo, orderedBy, withClass, withoutNode } from './object.ts';
 
 export interface ClaimContext {
-  readonly object: KubeObject;
+  readonly object: VolumeClaim;
   /** Why it has no volume. */
   readonly waits?: Waits;
   /** The volume that it asks for. */
@@ -45,14 +45,14 @@ export interface ClaimContext {
   readonly missing?: { readonly since: number; readonly repeats: number };
 }
 
-const says = (
+const says = <Event = unknown>(
   type: Occurrence['type'],
   reason: string,
-  message: (event: any, context: ClaimContext) => string,
+  message: (event: Event, context: ClaimContext) => string,
 ) =>
   ({
     type: 'note',
-    params: ({ context, event }: { context: ClaimContext; event: ClaimEvent }): Occurrence => ({
+    params: ({ context, event }: { context: ClaimContext; event: Event }): Occurrence => ({
       type,
       reason,
       message: message(event, context),
@@ -60,10 +60,10 @@ const says = (
   }) as const;
 
 const nameOf = ({ object: { metadata } }: ClaimContext) => `"${metadata.namespace}/${metadata.name}"`;
-const volumeOf = ({ object: { spec } }: ClaimContext) => (spec as ClaimSpec).volumeName ?? '';
+const volumeOf = ({ object: { spec } }: ClaimContext) => spec!.volumeName ?? '';
 
-const failed = (why: (event: any) => string) =>
-  says('Warning', 'ProvisioningFailed', (event, { order }) => {
+const failed = <Event>(why: (event: Event) => string) =>
+  says('Warning', 'ProvisioningFailed', (event: Event, { order }) => {
     return `failed to provision volume with StorageClass "${order?.storageClass}": ${why(event)}`;
   });
 
@@ -71,7 +71,7 @@ const failed = (why: (event: any) => string) =>
 const LOST = {
   target: 'lost',
   actions: [
-    says('Warning', 'ClaimLost', ({ message }) => message),
+    says('Warning', 'ClaimLost', ({ message }: { message: string }) => message),
     {
       type: 'announce',
       params: ({ context }: { context: ClaimContext }) => ({ fact: 'lost', volume: volumeOf(context) }),
@@ -176,7 +176,7 @@ export const claimMachine = setup({
     isFirstWait: ({ context }) => context.waitsForRoomSince === undefined,
     isNewTrouble: ({ context, event }) => eventOf(event, 'claim.unexpanded').message !== context.trouble,
     /** It asks for more than it has. */
-    isTooSmall: ({ context }) => isLarger(context.object.spec as ClaimSpec, context.has?.capacity),
+    isTooSmall: ({ context }) => isLarger(context.object.spec!, context.has?.capacity),
   },
   delays: {
     again: ({ context }) => backOff(context.repeats, 1_000, 60_000),
@@ -266,14 +266,14 @@ export const claimMachine = setup({
           {
             guard: 'isLongMissing',
             target: 'backingOff',
-            actions: [failed(({ node }) => `node "${node}" no longer exists`), 'fail'],
+            actions: [failed(({ node }: { node: string }) => `node "${node}" no longer exists`), 'fail'],
           },
           { guard: 'isOfMaker', actions: 'miss' },
         ],
         'claim.unprovisioned': {
           guard: 'isOfMaker',
           target: 'backingOff',
-          actions: [failed(({ message }) => message), 'fail'],
+          actions: [failed(({ message }: { message: string }) => message), 'fail'],
         },
       },
     },
@@ -312,7 +312,7 @@ export const claimMachine = setup({
         'claim.unexpanded': {
           guard: 'isNewTrouble',
           actions: [
-            says('Warning', 'VolumeResizeFailed', ({ message }, context) => {
+            says('Warning', 'VolumeResizeFailed', ({ message }: { message: string }, context) => {
               return `resize volume "${volumeOf(context)}" failed: ${message}`;
             }),
             'stumble',

@@ -2,7 +2,7 @@
 // nothing of it is stored.
 import { keyOf } from '../../../messaging/identity.ts';
 import type { MeasureAnswer } from '../../../schemas/protocols/volume.ts';
-import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
+import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { epochOf } from '../../kernel/api/node-rules.ts';
 import { notFound } from '../../kernel/api/verbs.ts';
 import type { OwnVerb } from '../../kernel/registry/definition.ts';
@@ -14,9 +14,9 @@ const WITHIN_MS = 5_000;
 /** Without `usedBytes` when no pod has the volume, or nobody can say. */
 export const measureClaim: OwnVerb = async (id, _body, { view, router }): Promise<MeasureAnswer> => {
   await view.freshness.confirm();
-  const claim = view.get(keyOf(id))?.record.object;
+  const claim: VolumeClaim | undefined = view.get(keyOf(id))?.record.object;
   if (!claim) throw notFound(id);
-  const { volumeName: name = '' } = claim.spec as ClaimSpec;
+  const { volumeName: name = '' } = claim.spec!;
   const [attachment] = Object.values(storageTableOf(view).volume(name)?.attachments ?? {});
   if (!attachment) return {};
   const { node } = attachment;

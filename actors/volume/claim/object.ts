@@ -4,7 +4,7 @@
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Provisioned } from '../../../schemas/protocols/volume.ts';
 import { formatBytes } from '../../../schemas/quantity.ts';
-import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
+import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { PersistentVolume, VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 import { deletionAnnotations, provisionerSecret, secretMembers } from '../driver-secrets.ts';
 import { PROVISIONED_BY } from '../persistent-volume/object.ts';
@@ -21,12 +21,12 @@ function annotated(object: KubeObject, more: Readonly<Record<string, string>>): 
   return { ...object, metadata: { ...object.metadata, annotations } };
 }
 
-export function withClass(claim: KubeObject, storageClassName: string): KubeObject {
+export function withClass(claim: VolumeClaim, storageClassName: string): KubeObject {
   return { ...claim, spec: { ...claim.spec, storageClassName } };
 }
 
-export function boundTo(claim: KubeObject, volumeName: string): KubeObject {
-  const isOwnWish = Boolean((claim.spec as ClaimSpec).volumeName);
+export function boundTo(claim: VolumeClaim, volumeName: string): KubeObject {
+  const isOwnWish = Boolean(claim.spec!.volumeName);
   const object = annotated(claim, {
     [BIND_COMPLETED]: 'yes',
     ...(!isOwnWish && { [BOUND_BY_CONTROLLER]: 'yes' }),
@@ -34,12 +34,12 @@ export function boundTo(claim: KubeObject, volumeName: string): KubeObject {
   return { ...object, spec: { ...claim.spec, volumeName } };
 }
 
-export function orderedBy(claim: KubeObject, { provisioner, node, isChosen }: Order): KubeObject {
+export function orderedBy(claim: VolumeClaim, { provisioner, node, isChosen }: Order): KubeObject {
   return annotated(claim, { [PROVISIONER]: provisioner, ...(isChosen && { [SELECTED_NODE]: node }) });
 }
 
 /** No volume is made there: the next pod may go anywhere. */
-export function withoutNode(claim: KubeObject): KubeObject {
+export function withoutNode(claim: VolumeClaim): KubeObject {
   const { [SELECTED_NODE]: _node, ...annotations } = claim.metadata.annotations ?? {};
   return { ...claim, metadata: { ...claim.metadata, annotations } };
 }
@@ -51,13 +51,13 @@ export function volumeNameFor({ metadata }: KubeObject): string {
 
 /** The volume that was made; `labels`: those of the node that has made it. */
 export function volumeFor(
-  claim: KubeObject,
+  claim: VolumeClaim,
   order: Order,
   made: Provisioned,
   labels: Labels | undefined,
 ): PersistentVolume {
   const { namespace, name, uid } = claim.metadata;
-  const { accessModes, volumeMode } = claim.spec as ClaimSpec;
+  const { accessModes, volumeMode } = claim.spec!;
   const nodeAffinity = reachOf(made, order.node, labels);
   const { source } = made;
   const { parameters } = order;

@@ -1,12 +1,13 @@
 // Has a volume made for a claim. Whoever was asked is asked until it says what has become of it, since it may have
 // made one; only what certainly has left nothing behind ends the attempt. Where the driver is no more, another node of
 // the same place goes on, whose driver knows by the name what was made.
+
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { type Provision, ProvisionAnswer } from '../../../schemas/protocols/volume.ts';
 import { bytesOf } from '../../../schemas/quantity.ts';
-import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
+import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { EffectScope, PerformEffect } from '../../kernel/registry/definition.ts';
 import { provisionerSecret, secretMembers, secretsFor } from '../driver-secrets.ts';
 import { askMaker, isService, REFUSALS } from '../makers.ts';
@@ -26,7 +27,7 @@ interface Asked {
   readonly isFirst: boolean;
 }
 
-export const provision: PerformEffect = async ({ order, repeats, isFirst }: Asked, scope) => {
+export const provision: PerformEffect<VolumeClaim> = async ({ order, repeats, isFirst }: Asked, scope) => {
   const { object } = scope;
   const name = volumeNameFor(object);
   const { node } = order;
@@ -68,7 +69,7 @@ export const provision: PerformEffect = async ({ order, repeats, isFirst }: Aske
 function elsewhere(
   { node, provisioner, storageClass, place }: Order,
   isUnserved: boolean,
-  { view, uid }: EffectScope,
+  { view, uid }: EffectScope<VolumeClaim>,
 ): AnyEventObject | undefined {
   const table = storageTableOf(view);
   const known = table.node(node);
@@ -84,10 +85,10 @@ function elsewhere(
 /** With the values of the Secret that the class names. */
 async function orderFor(
   { provisioner, parameters, mountOptions, from }: Order,
-  scope: EffectScope,
+  scope: EffectScope<VolumeClaim>,
 ): Promise<Provision> {
   const { object } = scope;
-  const { accessModes = [], volumeMode = 'Filesystem', resources } = object.spec as ClaimSpec;
+  const { accessModes = [], volumeMode = 'Filesystem', resources } = object.spec!;
   const sizeBytes = bytesOf(resources?.requests?.storage ?? '0');
   // Those for later, too, are named rightly, or nothing is made.
   secretMembers(parameters, object);
@@ -97,7 +98,7 @@ async function orderFor(
   return { ...asked, claim, ...(mountOptions && { mountOptions }), ...(from && { from }), ...secrets };
 }
 
-function tell({ storageClass }: Order, error: unknown, scope: EffectScope): void {
+function tell({ storageClass }: Order, error: unknown, scope: EffectScope<VolumeClaim>): void {
   const why = asTroupeError(error).message;
   const message = `failed to provision volume with StorageClass "${storageClass}": ${why}`;
   scope.note({ type: 'Warning', reason: 'ProvisioningFailed', message });

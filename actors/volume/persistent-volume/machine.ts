@@ -5,6 +5,7 @@ import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
+import type { PersistentVolume } from '../../../schemas/volume/persistent-volume.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
 import { effect, eventOf, kernelEffect } from '../../kernel/registry/machine-types.ts';
 import { isEnding, isProtectedBy, letGo, protectedBy, VOLUME_PROTECTION } from '../finalizers.ts';
@@ -25,7 +26,7 @@ import type { VolumeEvent } from './events.ts';
 import { boundTo, expandedTo, PROVISIONED_BY, specOf, withoutClaim } from './object.ts';
 
 export interface VolumeContext {
-  readonly object: KubeObject;
+  readonly object: PersistentVolume;
   readonly attachments: Attachments;
   /** Given up with the volume, which their driver may think to be there still; in the driver's words. */
   readonly lostMachines?: readonly string[];

@@ -3,13 +3,13 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import { formatBytes } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
-import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
+import type { PersistentVolume, VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
 
 export const BOUND_BY_CONTROLLER = 'pv.kubernetes.io/bound-by-controller';
 export const PROVISIONED_BY = 'pv.kubernetes.io/provisioned-by';
 const NODE_EXPANSION_BYTES = 'troupe.dev/node-expansion-bytes';
 
-export const specOf = ({ spec }: KubeObject): VolumeSpec => (spec ?? {}) as VolumeSpec;
+export const specOf = ({ spec }: PersistentVolume): VolumeSpec => spec ?? {};
 
 export function boundTo(
   volume: KubeObject,

@@ -5,6 +5,7 @@ import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
 import { SnapshotAnswer } from '../../../schemas/protocols/snapshot.ts';
 import { UnprovisionAnswer } from '../../../schemas/protocols/volume.ts';
+import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { EffectScope, Occurrence, PerformEffect } from '../../kernel/registry/definition.ts';
 import { readKept } from '../../kernel/store/kept.ts';
 import { secretOfContent, secretsFor } from '../driver-secrets.ts';
@@ -17,7 +18,7 @@ import { specOf } from './machine.ts';
 const PATIENT = 2;
 
 /** Who can be asked; undefined: nobody now. */
-function makerOf({ object, view, uid }: EffectScope): string | undefined {
+function makerOf({ object, view, uid }: EffectScope<SnapshotContent>): string | undefined {
   const manager = managerOf(object);
   const isAllowed = ({ name }: { name: string }) => manager === undefined || name === manager;
   return storageTableOf(view).makerFor(specOf(object).driver, uid, undefined, isAllowed);
@@ -25,7 +26,7 @@ function makerOf({ object, view, uid }: EffectScope): string | undefined {
 
 const nobody = ({ driver }: { driver: string }) => `no ready node with access to it runs ${driver}`;
 
-const take: PerformEffect = async ({ repeats }: { repeats: number }, scope) => {
+const take: PerformEffect<SnapshotContent> = async ({ repeats }: { repeats: number }, scope) => {
   const { object } = scope;
   const { driver, source } = specOf(object);
   const maker = makerOf(scope);
@@ -59,7 +60,7 @@ const take: PerformEffect = async ({ repeats }: { repeats: number }, scope) => {
   }
 };
 
-const verify: PerformEffect = async (_params, scope) => {
+const verify: PerformEffect<SnapshotContent> = async (_params, scope) => {
   const { namespace = '', name = '', uid } = specOf(scope.object).volumeSnapshotRef;
   if (!uid) return { type: 'content.free' };
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
@@ -69,7 +70,7 @@ const verify: PerformEffect = async (_params, scope) => {
   return { type: isThere ? 'content.kept' : 'content.free' };
 };
 
-const remove: PerformEffect = async ({ handle }: { handle: string }, scope) => {
+const remove: PerformEffect<SnapshotContent> = async ({ handle }: { handle: string }, scope) => {
   const { object } = scope;
   const { driver } = specOf(object);
   const maker = makerOf(scope);
@@ -84,7 +85,7 @@ const remove: PerformEffect = async ({ handle }: { handle: string }, scope) => {
   }
 };
 
-const note: PerformEffect = async (occurrence: Occurrence, scope) => {
+const note: PerformEffect<SnapshotContent> = async (occurrence: Occurrence, scope) => {
   scope.note(occurrence);
   return undefined;
 };

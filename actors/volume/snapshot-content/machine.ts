@@ -3,7 +3,6 @@
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
@@ -14,7 +13,7 @@ import type { ContentEvent } from './events.ts';
 type Event<Type extends ContentEvent['type']> = Extract<ContentEvent, { type: Type }>;
 
 export interface ContentContext {
-  readonly object: KubeObject;
+  readonly object: SnapshotContent;
   /** What the driver says of it. */
   readonly taken?: Omit<Event<'content.taken'>, 'type' | 'at'>;
   /** What went wrong last. */
@@ -25,7 +24,7 @@ export interface ContentContext {
   readonly repeats: number;
 }
 
-export const specOf = ({ spec }: KubeObject) => spec as unknown as NonNullable<SnapshotContent['spec']>;
+export const specOf = ({ spec }: SnapshotContent) => spec!;
 
 /** The driver's name for the snapshot; undefined: there may be none. */
 export function handleOf({ object, taken }: Pick<ContentContext, 'object' | 'taken'>): string | undefined {
@@ -33,7 +32,10 @@ export function handleOf({ object, taken }: Pick<ContentContext, 'object' | 'tak
 }
 
 /** Why a VolumeSnapshot cannot have it; undefined when it can, or has it. */
-export function refusalFor(content: KubeObject, { snapshot }: Event<'content.claim'>): string | undefined {
+export function refusalFor(
+  content: SnapshotContent,
+  { snapshot }: Event<'content.claim'>,
+): string | undefined {
   const { name } = content.metadata;
   const { volumeSnapshotRef: ref } = specOf(content);
   const isNamed = ref.namespace === snapshot.namespace && ref.name === snapshot.name;
@@ -69,7 +71,7 @@ export const contentMachine = setup({
       object: ({ context: { object }, event }) => {
         const { uid } = eventOf(event, 'content.claim').snapshot;
         const volumeSnapshotRef = { ...specOf(object).volumeSnapshotRef, uid };
-        return { ...object, spec: { ...object.spec, volumeSnapshotRef } };
+        return { ...object, spec: { ...object.spec!, volumeSnapshotRef } };
       },
     }),
     keep: assign(({ event }) => {
@@ -105,7 +107,7 @@ export const contentMachine = setup({
   },
 }).createMachine({
   id: 'volumesnapshotcontent',
-  context: { object: { metadata: {} } as KubeObject, attempts: 0, repeats: 0 },
+  context: { object: { metadata: {} } as SnapshotContent, attempts: 0, repeats: 0 },
   initial: 'taking',
   on: {
     // Whoever takes the finalizer away wants the object gone, whatever becomes of what it stands for.

@@ -1,5 +1,7 @@
 // What users see of a VolumeSnapshotContent's state, and what a VolumeSnapshot that asks for it is told. Pure.
+
 import type { AnyEventObject } from 'xstate';
+import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import type { ActorRecord } from '../../kernel/store/record.ts';
 import type { ContentClaimAnswer } from './events.ts';
@@ -20,8 +22,9 @@ export function contentStatus({ context }: State): Record<string, unknown> {
 }
 
 /** `after`: the context once the event was heard. */
-export function answerOfContent(event: AnyEventObject, { object }: ActorRecord, after: ContentContext) {
+export function answerOfContent(event: AnyEventObject, record: ActorRecord, after: ContentContext) {
   if (event.type !== 'content.claim') return undefined;
+  const { object } = record as ActorRecord<SnapshotContent>;
   const { uid } = specOf(after.object ?? object).volumeSnapshotRef;
   if (uid === event.snapshot.uid) return { granted: true } satisfies ContentClaimAnswer;
   const reason = refusalFor(object, event as never) ?? 'VolumeSnapshotContent is missing';

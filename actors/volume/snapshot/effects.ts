@@ -1,8 +1,10 @@
 // What a VolumeSnapshot does in the world: it has its content stored, or asks the one it names, and removes it in the
 // end. Each may be repeated without harm; none decides anything.
+
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
+import type { VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { PerformEffect } from '../../kernel/registry/definition.ts';
 import { readKept } from '../../kernel/store/kept.ts';
@@ -15,7 +17,10 @@ import { contentFor, contentNameFor } from './object.ts';
 
 const contentId = (name: string) => ({ plural: 'volumesnapshotcontents', namespace: '', name });
 
-const bind: PerformEffect = async ({ content, order }: NonNullable<SnapshotContext['asks']>, scope) => {
+const bind: PerformEffect<VolumeSnapshot> = async (
+  { content, order }: NonNullable<SnapshotContext['asks']>,
+  scope,
+) => {
   const refused = (message: string) => ({ type: 'snapshot.refused', message });
   try {
     if (order) {
@@ -36,10 +41,10 @@ const bind: PerformEffect = async ({ content, order }: NonNullable<SnapshotConte
   return { type: 'snapshot.bound', content };
 };
 
-const drop: PerformEffect = async (_params, scope) => {
+const drop: PerformEffect<VolumeSnapshot> = async (_params, scope) => {
   await catchUp(scope);
   if (storageTableOf(scope.view).isSource(keyOf(scope.self))) return undefined;
-  const { source } = scope.object.spec as { source: { volumeSnapshotContentName?: string } };
+  const { source } = scope.object.spec!;
   const id = contentId(source.volumeSnapshotContentName ?? contentNameFor(scope.object));
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
   const content = (await readKept(bucket, id))?.record.object as SnapshotContent | undefined;
@@ -50,7 +55,7 @@ const drop: PerformEffect = async (_params, scope) => {
   return undefined;
 };
 
-const report: PerformEffect = async ({ notes }: { notes: readonly Waits[] }, scope) => {
+const report: PerformEffect<VolumeSnapshot> = async ({ notes }: { notes: readonly Waits[] }, scope) => {
   for (const one of notes) scope.note(one);
   return undefined;
 };

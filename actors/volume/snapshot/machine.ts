@@ -4,8 +4,8 @@
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 import { timestamp } from '../../../schemas/time.ts';
+import type { VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
 import { effect, eventOf } from '../../kernel/registry/machine-types.ts';
 import type { Waits } from '../claim/events.ts';
 import { isEnding, isProtectedBy, letGo, protectedBy, SNAPSHOT_PROTECTION } from '../finalizers.ts';
@@ -14,7 +14,7 @@ import { begun, newsOf } from './news.ts';
 import { contentNameFor } from './object.ts';
 
 export interface SnapshotContext {
-  readonly object: KubeObject;
+  readonly object: VolumeSnapshot;
   /** Why it has no content. */
   readonly waits?: Waits;
   /** When it began to wait for that. */
@@ -47,7 +47,7 @@ export const snapshotMachine = setup({
     classify: assign({
       object: ({ context: { object }, event }) => {
         const { name: volumeSnapshotClassName } = eventOf(event, 'snapshot.classed');
-        return { ...object, spec: { ...object.spec, volumeSnapshotClassName } };
+        return { ...object, spec: { ...object.spec!, volumeSnapshotClassName } };
       },
     }),
     keepWhy: assign(({ event }) => {
@@ -85,7 +85,7 @@ export const snapshotMachine = setup({
   delays: { again: ({ context }) => backOff(context.repeats, 1_000, 60_000) },
 }).createMachine({
   id: 'volumesnapshot',
-  context: { object: { metadata: {} } as KubeObject, repeats: 0 },
+  context: { object: { metadata: {} } as VolumeSnapshot, repeats: 0 },
   initial: 'pending',
   on: {
     // Whoever takes the finalizer away wants the object gone, whatever is made of it just now.

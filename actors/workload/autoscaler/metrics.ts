@@ -41,7 +41,7 @@ function activePods(text: string, { view, self }: Scope): Pod[] {
   const selector = orThrow(parseSelector(text));
   return entriesIn(view, 'pods', self.namespace)
     .filter((entry) => matches(selector, labelsOf(entry)))
-    .map(({ record }) => record.object as Pod)
+    .map(({ record }) => record.object)
     .filter(({ metadata, status }) => !metadata.deletionTimestamp && status?.phase !== 'Failed');
 }
 

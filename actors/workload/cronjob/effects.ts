@@ -10,14 +10,18 @@ import type { EffectScope, PerformEffect } from '../../kernel/registry/definitio
 import { tryCreate, UNKNOWN } from '../create.ts';
 import type { CronContext } from './plan.ts';
 
-const jobId = ({ self }: EffectScope, name: string) => ({ plural: 'jobs', namespace: self.namespace, name });
+const jobId = ({ self }: EffectScope<CronJob>, name: string) => ({
+  plural: 'jobs',
+  namespace: self.namespace,
+  name,
+});
 
-const make: PerformEffect = async (
+const make: PerformEffect<CronJob> = async (
   { making: name, madeFor = 0 }: Pick<CronContext, 'making' | 'madeFor'>,
   scope,
 ) => {
   if (name === undefined) return undefined;
-  const body = jobFor(scope.object as CronJob, name, madeFor);
+  const body = jobFor(scope.object, name, madeFor);
   // The request ID prevents a second creation, even if the Job was deleted in between.
   const how = { id: `${scope.uid}/${name}` };
   const creation = await tryCreate(scope, () =>
@@ -33,7 +37,7 @@ const make: PerformEffect = async (
   return { type: 'cronjob.refused', name };
 };
 
-const end: PerformEffect = async ({ jobs }: { jobs: CronContext['ending'] }, scope) => {
+const end: PerformEffect<CronJob> = async ({ jobs }: { jobs: CronContext['ending'] }, scope) => {
   await Promise.all(
     Object.entries(jobs).map(async ([name, uid]) => {
       try {

@@ -24,8 +24,8 @@ export function observeJobs(scope: ObserveScope<CronContext>): CronSeen {
   };
 }
 
-function knownJob({ record }: ViewEntry): RunSeen {
-  const { metadata, status } = record.object as Job;
+function knownJob({ record }: ViewEntry<Job>): RunSeen {
+  const { metadata, status } = record.object;
   const { name, uid = '', creationTimestamp = '', deletionTimestamp, annotations } = metadata;
   const end = status?.conditions?.find(({ type }) => type === 'Complete' || type === 'Failed');
   return {

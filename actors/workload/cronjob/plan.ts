@@ -34,7 +34,7 @@ const MINUTE_MS = 60_000;
 
 export function planOf(before: CronContext, seen: CronSeen, at: number): CronContext {
   const { object, madeFor, succeededAt = 0, wokenAt } = before;
-  const { metadata, spec } = object as CronJob;
+  const { metadata, spec } = object;
   const { jobs } = seen;
   const nameFor = (time: number) => `${metadata.name}-${Math.floor(time / MINUTE_MS)}`;
   const active = jobs.filter(({ end, leaving, manual }) => !end && !leaving && !manual);

@@ -24,6 +24,7 @@ export interface Tally {
 
 /** What is asked for is a pod on this node. */
 export interface DaemonContext extends UpkeepContext<string> {
+  readonly object: DaemonSet;
   readonly tally: Tally;
 }
 
@@ -45,13 +46,13 @@ export const strategy: Strategy<DaemonContext> = {
   initial: FIRST_CONTEXT,
   plan: planOf,
   isComplete({ object, tally }) {
-    const { type } = (object as DaemonSet).spec!.updateStrategy ?? {};
+    const { type } = object.spec!.updateStrategy ?? {};
     return tally.available === tally.desired && (type === 'OnDelete' || tally.updated === tally.desired);
   },
 };
 
 export function planOf(before: DaemonContext, seen: PodsSeen, at: number): Plan<DaemonContext> {
-  const { metadata, spec } = before.object as DaemonSet;
+  const { metadata, spec } = before.object;
   const look = new Look(before, seen, at);
   const template = templateHash(before.object);
   const posts = postsOf(seen, template, look);

@@ -18,15 +18,15 @@ import { setFor, sizeNotes, textOf } from './template.ts';
 /** Asked again later, or shown otherwise by the next view. */
 const PASSING = ['TIMEOUT', 'UNAVAILABLE', 'UNSURE', 'STALE_FENCE', 'NOT_FOUND', 'CONFLICT'] as const;
 
-const setId = ({ self }: EffectScope, name: string) => ({
+const setId = ({ self }: EffectScope<Deployment>, name: string) => ({
   plural: 'replicasets',
   namespace: self.namespace,
   name,
 });
 
-const make: PerformEffect = async ({ making }: Pick<DeploymentContext, 'making'>, scope) => {
+const make: PerformEffect<Deployment> = async ({ making }: Pick<DeploymentContext, 'making'>, scope) => {
   if (!making) return undefined;
-  const deployment = scope.object as Deployment;
+  const deployment = scope.object;
   const body = setFor(deployment, making.hash, making.revision);
   const { name } = body.metadata;
   const creation = await tryCreate(scope, () =>
@@ -43,7 +43,7 @@ const make: PerformEffect = async ({ making }: Pick<DeploymentContext, 'making'>
 };
 
 /** The view may not show yet what an earlier attempt has made. */
-async function isMade(scope: EffectScope, name: string, template: PodTemplate): Promise<boolean> {
+async function isMade(scope: EffectScope<Deployment>, name: string, template: PodTemplate): Promise<boolean> {
   const key = keyOf(setId(scope, name));
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
   const entry = await bucket.get(key);
@@ -53,8 +53,11 @@ async function isMade(scope: EffectScope, name: string, template: PodTemplate): 
   return isOurs && textOf(set.spec!.template) === textOf(template);
 }
 
-const order: PerformEffect = async ({ orders }: { orders: Readonly<Record<string, Order>> }, scope) => {
-  const { spec } = scope.object as Deployment;
+const order: PerformEffect<Deployment> = async (
+  { orders }: { orders: Readonly<Record<string, Order>> },
+  scope,
+) => {
+  const { spec } = scope.object;
   await Promise.all(
     Object.entries(orders).map(async ([name, one]) => {
       const { uid, number, replicas, from, revision, desired, allowed } = one;
@@ -81,7 +84,10 @@ const order: PerformEffect = async ({ orders }: { orders: Readonly<Record<string
   return undefined;
 };
 
-const end: PerformEffect = async ({ sets }: { sets: Readonly<Record<string, string>> }, scope) => {
+const end: PerformEffect<Deployment> = async (
+  { sets }: { sets: Readonly<Record<string, string>> },
+  scope,
+) => {
   await Promise.all(
     Object.entries(sets).map(async ([name, uid]) => {
       try {

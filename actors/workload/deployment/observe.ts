@@ -62,8 +62,8 @@ function setsSeen(
   return { type: 'deployment.seen', uid, generation, revision: view.revision, sets };
 }
 
-function knownSet({ record }: ViewEntry): KnownSet {
-  const { metadata, spec } = record.object as ReplicaSet;
+function knownSet({ record }: ViewEntry<ReplicaSet>): KnownSet {
+  const { metadata, spec } = record.object;
   const { name, uid = '', labels = {}, annotations = {}, creationTimestamp = '' } = metadata;
   const { tally, making, order, failure } = stateOf(record).context as SetContext;
   const numberIn = (note: string) => Number.parseInt(annotations[note] ?? '', 10);

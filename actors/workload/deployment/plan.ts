@@ -61,7 +61,7 @@ export interface Plan {
 }
 
 export function planOf(before: DeploymentContext, seen: DeploymentSeen, at: number): Plan {
-  const { metadata, spec } = before.object as Deployment;
+  const { metadata, spec } = before.object;
   const sets = seen.sets.map((set) => ({ ...set, ...sizedBy(set, before.orders[set.name]) }));
   const fresh = sets.find(({ isNew }) => isNew);
   const revision = Math.max(
@@ -136,7 +136,7 @@ function ordersFor(
   sets: readonly (SetSeen & Sized)[],
   revision: number,
 ): { orders: Record<string, Order>; number: number } {
-  const { spec } = object as Deployment;
+  const { spec } = object;
   const sizes = sizesOf(sets, spec!);
   const { replicas: desired, surge } = boundsOf(spec!);
   const orders: Record<string, Order> = {};
@@ -181,7 +181,7 @@ function surplusOf(
   sets: readonly (SetSeen & Sized)[],
   { object }: DeploymentContext,
 ): Record<string, string> {
-  const { replicas = 1, revisionHistoryLimit: kept = 10 } = (object as Deployment).spec!;
+  const { replicas = 1, revisionHistoryLimit: kept = 10 } = object.spec!;
   const fresh = sets.find(({ isNew }) => isNew);
   if (!fresh || fresh.replicas !== replicas || fresh.available < replicas) return {};
   const old = sets.filter((set) => set !== fresh && set.wanted === 0 && isEmpty(set));

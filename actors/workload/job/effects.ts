@@ -17,13 +17,13 @@ import { podFrom } from './pod.ts';
 /** Tries to change a pod that others change at the same time. */
 const TRIES = 5;
 
-const make: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, Drawn>> }, scope) => {
-  const bodyOf = (name: string) => podFrom(scope.object as Job, name, pods[name]!.index);
+const make: PerformEffect<Job> = async ({ pods }: { pods: Readonly<Record<string, Drawn>> }, scope) => {
+  const bodyOf = (name: string) => podFrom(scope.object, name, pods[name]!.index);
   const unmade = await makePods(Object.keys(pods), bodyOf, scope);
   return unmade && { type: 'job.unmade', ...unmade };
 };
 
-const release: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
+const release: PerformEffect<Job> = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
   await inBatches(scope, Object.entries(pods), async ([name, uid]) => {
     for (let attempt = 1; attempt <= TRIES; attempt += 1) {
       try {
@@ -38,7 +38,7 @@ const release: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, 
 };
 
 /** A list of finalizers is replaced as a whole: the newest is read. Errors: `CONFLICT` when it has changed since. */
-async function letGo(name: string, uid: string, scope: EffectScope): Promise<void> {
+async function letGo(name: string, uid: string, scope: EffectScope<Job>): Promise<void> {
   const key = keyOf(podId(scope, name));
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
   const entry = await bucket.get(key);
@@ -49,7 +49,7 @@ async function letGo(name: string, uid: string, scope: EffectScope): Promise<voi
   await scope.ask(podId(scope, name), event, { options: { resourceVersion: String(entry.revision) } });
 }
 
-const expire: PerformEffect = async (_params, { ask, self, uid }) => {
+const expire: PerformEffect<Job> = async (_params, { ask, self, uid }) => {
   const body = { preconditions: { uid }, propagationPolicy: 'Foreground' };
   await ask(self, { type: 'object.delete', body });
   return undefined;

@@ -32,8 +32,8 @@ export function observePods({ context: { object, pods }, owned, view }: ObserveS
   return { type: 'job.seen', uid, generation, revision: view.revision, pods: told };
 }
 
-function knownPod({ record }: ViewEntry): KnownPod {
-  const pod = record.object as Pod;
+function knownPod({ record }: ViewEntry<Pod>): KnownPod {
+  const pod = record.object;
   const { name, uid = '', finalizers = [], deletionTimestamp } = pod.metadata;
   const { phase, conditions = [], containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};
   // Of one that was ended by force nobody may have said how it ended.

@@ -53,7 +53,7 @@ const MOST_DELAY_MS = 360_000;
 
 export function planOf(before: JobContext, seen: JobSeen, at: number): JobContext {
   const { object } = before;
-  const spec = (object as Job).spec!;
+  const spec = object.spec!;
   const { counts, releasing, verdict } = countsAfter(before, seen.pods, spec);
   const isOpen = ({ name }: PodSeen) => Object.hasOwn(counts.pods, name);
   const running = seen.pods.filter(({ state }) => state === 'running');

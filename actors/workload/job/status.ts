@@ -1,6 +1,6 @@
 // What users see of a Job. Pure.
 import { timestamp } from '../../../schemas/time.ts';
-import type { Job, JobStatus } from '../../../schemas/workload/job.ts';
+import type { JobStatus } from '../../../schemas/workload/job.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import { endOf } from './conditions.ts';
 import { textOfIndexes } from './indexes.ts';
@@ -8,7 +8,7 @@ import type { JobContext } from './plan.ts';
 
 export function jobStatus({ context }: State<JobContext>): JobStatus {
   const { object, tally, succeeded, failed, completed, startedAt, conditions } = context;
-  const isIndexed = (object as Job).spec?.completionMode === 'Indexed';
+  const isIndexed = object.spec?.completionMode === 'Indexed';
   const end = endOf(conditions);
   const shown = conditions.map(({ changedAt, ...condition }) => {
     const time = timestamp(changedAt);

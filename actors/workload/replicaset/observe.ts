@@ -80,8 +80,8 @@ function heldUpMs(pods: readonly KnownPod[], wanted: number, now: number): numbe
   return Math.max(0, Math.max(...failed.map(({ createdAt }) => createdAt)) + waitMs - now);
 }
 
-function knownPod({ record }: ViewEntry): KnownPod {
-  const { metadata, spec, status } = record.object as Pod;
+function knownPod({ record }: ViewEntry<Pod>): KnownPod {
+  const { metadata, spec, status } = record.object;
   const { name, uid = '', labels = {}, annotations = {}, creationTimestamp = '' } = metadata;
   const { phase = 'Pending', conditions = [], containerStatuses = [] } = status ?? {};
   const ready = findCondition(conditions, 'Ready', 'True');

@@ -18,11 +18,12 @@ import {
 } from '../../kernel/dispatch/writes.ts';
 import type { ActorContext } from '../../kernel/registry/definition.ts';
 import { passiveActor } from '../../kernel/registry/passive.ts';
+import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { hashLabel, templateHash } from './hash.ts';
 
 export const ControllerRevisions = passiveActor(controllerRevisionKind);
 
-const numberOf = summarize(({ record }) => (record.object as ControllerRevision).revision);
+const numberOf = summarize(({ record }: ViewEntry<ControllerRevision>) => record.object.revision);
 
 /** The current template gets the highest number, and revisions beyond the history limit are deleted. */
 export function observeHistory({

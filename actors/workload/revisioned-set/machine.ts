@@ -1,5 +1,7 @@
 // The decisions of a DaemonSet or StatefulSet: it creates and deletes the pods that its plan calls for.
+
 import { enqueueActions, setup } from 'xstate';
+import type { AnyType } from '../../../schemas/any.ts';
 import { derivedStates } from '../../kernel/registry/derived-states.ts';
 import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';
 import { renameStates } from '../../kernel/registry/rename-states.ts';
@@ -12,7 +14,7 @@ import type { PodsSeen, UpkeepEvent } from './events.ts';
 import { isNews, type Plan, type UpkeepContext } from './plan.ts';
 
 /** What differs between the two kinds. */
-export interface Strategy<C extends UpkeepContext = any> {
+export interface Strategy<C extends UpkeepContext = AnyType> {
   readonly id: string;
   readonly initial: Omit<UpkeepContext, 'object'>;
   plan(before: C, seen: PodsSeen, at: number): Plan<C>;

@@ -41,8 +41,8 @@ export function podsAndHistory(
   return isNews(context, seen, after) ? { ...seen, history } : history;
 }
 
-function knownPod({ record }: ViewEntry): KnownPod {
-  const { metadata, spec, status } = record.object as Pod;
+function knownPod({ record }: ViewEntry<Pod>): KnownPod {
+  const { metadata, spec, status } = record.object;
   const { name, uid = '', labels = {}, creationTimestamp = '', deletionTimestamp } = metadata;
   const { phase = 'Pending', conditions = [] } = status ?? {};
   const ready = findCondition(conditions, 'Ready', 'True');
@@ -50,7 +50,7 @@ function knownPod({ record }: ViewEntry): KnownPod {
   const seen: PodSeen = {
     name,
     uid,
-    node: spec?.nodeName || nodeMeantBy(record.object as Pod) || '',
+    node: spec?.nodeName || nodeMeantBy(record.object) || '',
     template: labels[REVISION_LABEL] ?? '',
     phase,
     leaving,

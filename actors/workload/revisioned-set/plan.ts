@@ -5,9 +5,10 @@
 // would follow from the same pods, since some were ready or have waited for long enough by then.
 
 import { backOff } from '../../../schemas/back-off.ts';
-import type { KubeObject } from '../../../schemas/object.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
+import type { DaemonSet } from '../../../schemas/workload/daemon-set.ts';
+import type { StatefulSet } from '../../../schemas/workload/stateful-set.ts';
 import { creatable, type Refusal, retryAt } from '../back-off.ts';
 import type { RolloutContext } from '../rollout.ts';
 import type { PodSeen, PodsSeen } from './events.ts';
@@ -19,7 +20,7 @@ interface Trouble {
 }
 
 export interface UpkeepContext<Asked = unknown> extends RolloutContext {
-  readonly object: KubeObject;
+  readonly object: DaemonSet | StatefulSet;
   /** How many pods were asked for so far. */
   readonly drawn: number;
   /** Pods that were asked for and that no view has shown yet, by name: what they are for. */
@@ -62,7 +63,7 @@ export class Look<Asked> {
   private drawn: number;
 
   constructor(before: UpkeepContext<Asked>, seen: PodsSeen, at: number) {
-    const { minReadySeconds = 0 } = before.object.spec as { minReadySeconds?: number };
+    const { minReadySeconds = 0 } = before.object.spec!;
     this.before = before;
     this.seen = seen;
     this.at = at;

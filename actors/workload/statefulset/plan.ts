@@ -35,6 +35,7 @@ export interface Tally {
 }
 
 export interface StatefulContext extends UpkeepContext<Asked> {
+  readonly object: StatefulSet;
   /** The template that all pods had before the newest one, or have. */
   readonly current?: PodTemplate;
   readonly tally: Tally;
@@ -55,14 +56,14 @@ export const strategy: Strategy<StatefulContext> = {
   initial: FIRST_CONTEXT,
   plan: planOf,
   isComplete({ object, tally }) {
-    const { replicas = 1, updateStrategy: update } = (object as StatefulSet).spec!;
+    const { replicas = 1, updateStrategy: update } = object.spec!;
     const toUpdate = update?.type === 'OnDelete' ? 0 : replicas - (update?.rollingUpdate?.partition ?? 0);
     return tally.replicas === replicas && tally.available === replicas && tally.updated >= toUpdate;
   },
 };
 
 export function planOf(before: StatefulContext, seen: PodsSeen, at: number): Plan<StatefulContext> {
-  const set = before.object as StatefulSet;
+  const set = before.object;
   const { template, podManagementPolicy } = set.spec!;
   const look = new Look(before, seen, at);
   const current = before.current ?? template;

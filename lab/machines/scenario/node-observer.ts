@@ -1,4 +1,5 @@
 // Measures on one lab node which Services respond to requests and which containers containerd is running.
+
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -10,6 +11,7 @@ import type { Container } from '../../../actors/node/ports/runtime-types.ts';
 import { placeOf } from '../../../daemon/place.ts';
 import type { Clock } from '../../../messaging/ports.ts';
 import { ownFile } from '../../../messaging/system/own-files.ts';
+import type { Untyped } from '../../../schemas/any.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { pathOf } from '../../engine/objects.ts';
 import { enter } from '../power.ts';
@@ -24,7 +26,7 @@ export interface ServiceAddress {
 }
 
 /** The first TCP port of a Service that has a selector and a cluster IP. */
-export function addressOf(service: KubeObject<any>): ServiceAddress | undefined {
+export function addressOf(service: KubeObject<Untyped>): ServiceAddress | undefined {
   const { clusterIP, selector, ports = [] } = service.spec;
   const first = ports.find(({ protocol }: { protocol: string }) => protocol === 'TCP');
   if (!first || !selector || !clusterIP || clusterIP === 'None') return undefined;

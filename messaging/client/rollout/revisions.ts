@@ -31,7 +31,9 @@ export async function historyOf(client: Client, owner: KubeObject): Promise<Form
     .filter((one) => controllerOf(one)?.uid === owner.metadata.uid)
     .sort((left, right) => left.revision - right.revision)
     .map((object) => {
-      const { $patch: _how, ...template } = (object.data as any).spec.template;
+      const { $patch: _how, ...template } = (
+        object.data as { spec: { template: PodTemplate & { $patch?: string } } }
+      ).spec.template;
       return { number: object.revision, template, object };
     });
 }

@@ -1,5 +1,5 @@
 // The operations of `kubectl rollout` on a Deployment, StatefulSet or DaemonSet.
-import type { KubeObject } from '../../../schemas/object.ts';
+import type { UntypedObject } from '../../../schemas/any.ts';
 import { RESTARTED } from '../../../schemas/workload/notes.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
 import { again } from '../again.ts';
@@ -12,7 +12,7 @@ import { progressOf } from './progress.ts';
 import { formerToGoBackTo, historyOf } from './revisions.ts';
 import { rolledBack } from './undo.ts';
 
-export class Rollout<T extends KubeObject<any, any>> {
+export class Rollout<T extends UntypedObject> {
   readonly #client: Client;
   readonly #workload: ObjectRef<T>;
 

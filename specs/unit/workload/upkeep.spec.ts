@@ -71,7 +71,7 @@ test('after a refusal nothing is asked for, then one alone, later each time', ()
 });
 
 test('a pod counts as available when it has been ready for as long as is asked', () => {
-  const patient = { ...object, spec: { ...object.spec, minReadySeconds: 10 } };
+  const patient = { ...object, spec: { ...object.spec, minReadySeconds: 10 } } as StatefulContext['object'];
   const { context } = walk();
   const all = seen(5_000, pod('web-0'), pod('web-1', { readySince: 3_000 }));
   const { context: next, dueAt } = planOf({ ...context, object: patient }, all, 11_000);

@@ -1,5 +1,6 @@
 // `metadata.managedFields`: who set which fields. Kubernetes' form `FieldsV1` is a tree of their names, in which `.`
 // says that a field with parts of its own is also set itself.
+import type { Untyped } from '../../../../schemas/any.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
 import { isPlainObject } from '../../../../schemas/shape.ts';
@@ -20,7 +21,7 @@ export type ManagedFields = KubeObject['metadata']['managedFields'];
 
 export function ownersOf({ metadata, apiVersion }: KubeObject): Owner[] {
   return (metadata.managedFields ?? []).map((entry) => {
-    const { manager = '', operation, time, subresource, fieldsV1 } = entry as Record<string, any>;
+    const { manager = '', operation, time, subresource, fieldsV1 } = entry as Record<string, Untyped>;
     return {
       manager,
       operation: operation === 'Apply' ? 'Apply' : 'Update',

@@ -7,6 +7,7 @@ import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Container as ContainerSpec } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Effect } from '../../../kernel/activation/step.ts';
+import type { ActionOf } from '../../../kernel/registry/machine-types.ts';
 import {
   type ContainerStatus,
   type Mount,
@@ -23,6 +24,7 @@ import { messageOf } from '../volumes/termination.ts';
 import { containerConfig } from './config.ts';
 import { type Environment, environmentOf, referencesOf } from './environment.ts';
 import type { HookName } from './hooks.ts';
+import type { containerMachine } from './machine.ts';
 import { CONFIG_RETRY_MS, type ContainerEvent, type Observation } from './run.ts';
 import { checkSeccompProfile } from './seccomp.ts';
 import { ConfigProblem, checkNotRoot, needsImageUser } from './security.ts';
@@ -63,8 +65,8 @@ export async function performContainer(
   effect: Effect,
   scope: ContainerScope,
 ): Promise<AnyEventObject | undefined> {
-  const params = effect.params as any;
-  switch (effect.type) {
+  const { type, params } = effect as ActionOf<typeof containerMachine>;
+  switch (type) {
     case 'ensureImage':
       return unsupported(scope) ?? ensureImage(scope);
     case 'createContainer':

@@ -1,5 +1,6 @@
 // The questions by which a container's machine chooses its way. Pure: each looks at what is known and at one event.
-import { type ContainerContext, type ContainerEvent, type Of, type Seen, wantsRestart } from './run.ts';
+import { eventOf } from '../../../kernel/registry/machine-types.ts';
+import { type ContainerContext, type ContainerEvent, seenIn, wantsRestart } from './run.ts';
 
 interface Asked {
   readonly context: ContainerContext;
@@ -10,8 +11,8 @@ interface Asked {
 const MOST_LOOKS = 5;
 
 const isEnding = (context: ContainerContext) => context.endBy !== undefined;
-const stop = (event: ContainerEvent) => event as Of<'container.stop'>;
-const turned = (event: ContainerEvent) => event as Of<'probe.turned'>;
+const stop = (event: ContainerEvent) => eventOf(event, 'container.stop');
+const turned = (event: ContainerEvent) => eventOf(event, 'probe.turned');
 
 export const containerGuards = {
   isStopAsked: ({ context }: Asked) => context.isStopAsked,
@@ -22,18 +23,18 @@ export const containerGuards = {
     context.settings.hasPreStop && stop(event).by > stop(event).at && context.current?.state === 'running',
   hasPreStop: ({ context }: Asked) => context.settings.hasPreStop,
   mustPostStart: ({ context }: Asked) => context.settings.hasPostStart && !context.isHooked,
-  hasEnded: ({ event }: Asked) => (event as Seen).observation.state === 'exited',
-  isCreated: ({ event }: Asked) => (event as Seen).observation.state === 'created',
+  hasEnded: ({ event }: Asked) => seenIn(event).observation.state === 'exited',
+  isCreated: ({ event }: Asked) => seenIn(event).observation.state === 'created',
   /** Its start went unanswered, and it did start. */
   hasStarted: ({ context, event }: Asked) =>
     !isEnding(context) &&
     context.current?.state === 'created' &&
-    (event as Seen).observation.state === 'running',
-  isRunning: ({ event }: Asked) => (event as Seen).observation.state === 'running',
+    seenIn(event).observation.state === 'running',
+  isRunning: ({ event }: Asked) => seenIn(event).observation.state === 'running',
   isFalseAlarm: ({ context }: Asked) => context.looks >= MOST_LOOKS && !isEnding(context),
   isStillThere: ({ context }: Asked) => context.looks >= MOST_LOOKS && isEnding(context),
   isExitHeard: ({ context }: Asked) => context.exitHeard,
-  isPermanent: ({ event }: Asked) => (event as Of<'container.refused'>).permanent,
+  isPermanent: ({ event }: Asked) => eventOf(event, 'container.refused').permanent,
   isPullFailure: ({ context }: Asked) =>
     context.waiting?.reason === 'ErrImagePull' || context.waiting?.reason === 'RegistryUnavailable',
   isNoticed: ({ context }: Asked) => NOTICED.has(context.waiting?.reason ?? ''),

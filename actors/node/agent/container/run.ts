@@ -1,6 +1,8 @@
 // What a container's machine knows of its runs, and the pure rules about them: when one is started anew, and how long
 // that has to wait. Times come in with events, so that back-off is exact.
+
 import { backOff } from '../../../../schemas/back-off.ts';
+import { eventOf } from '../../../kernel/registry/machine-types.ts';
 import type { ProbeName } from '../probes/machine.ts';
 import { leftOf } from '../time-left.ts';
 
@@ -127,10 +129,17 @@ export type ContainerEvent =
   | { type: 'probe.turned'; probe: ProbeName; ok: boolean; graceSeconds: number; at: number }
   | { type: 'effect.failed'; message: string };
 
-export type Of<Type extends ContainerEvent['type']> = Extract<ContainerEvent, { type: Type }>;
-export type Seen = Of<
-  'container.observed' | 'container.started' | 'container.startFailed' | 'container.adopted'
->;
+type Of<Type extends ContainerEvent['type']> = Extract<ContainerEvent, { type: Type }>;
+const SEEN = [
+  'container.observed',
+  'container.started',
+  'container.startFailed',
+  'container.adopted',
+] as const;
+export type Seen = Of<(typeof SEEN)[number]>;
+
+/** Narrows to the events that carry an observation. */
+export const seenIn = (event: ContainerEvent): Seen => eventOf(event, ...SEEN);
 
 /** Kubernetes' text of a duration: `10s`, `1m20s`, `5m0s`. */
 export function durationText(ms: number): string {

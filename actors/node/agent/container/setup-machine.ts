@@ -3,6 +3,7 @@
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../../../schemas/back-off.ts';
+import { eventOf, ownEffect } from '../../../kernel/registry/machine-types.ts';
 import { containerGuards } from './guards.ts';
 import {
   CONFIG_RETRY_MS,
@@ -12,17 +13,16 @@ import {
   type Health,
   LEAST_GRACE_SECONDS,
   MOST_BACK_OFF_MS,
-  type Of,
   PULL_BACK_OFF_MS,
-  type Seen,
   secondsLeft,
+  seenIn,
   taken,
 } from './run.ts';
 
 /** What every run begins with. */
 export const FRESH = { isHooked: false, isStarted: false, isReady: false, isAdopted: false } as const;
 const ENDING = { endBy: undefined, graceSeconds: undefined, isUnwell: false, isOutdated: undefined } as const;
-const stopOf = (event: ContainerEvent) => event as Of<'container.stop'>;
+const stopOf = (event: ContainerEvent) => eventOf(event, 'container.stop');
 
 export interface Creation {
   readonly attempt: number;
@@ -36,10 +36,8 @@ export interface Watch extends Health {
 }
 
 const effect = () => () => {};
-const killing = (message: string) => ({
-  type: 'note',
-  params: { type: 'Normal', reason: 'Killing', message },
-});
+const killing = (message: string) =>
+  ownEffect({ type: 'note', params: { type: 'Normal', reason: 'Killing', message } });
 
 /** Actions, guards and delays by name; the chart itself is in machine.ts. */
 export const containerSetup = setup({
@@ -59,30 +57,30 @@ export const containerSetup = setup({
     note: effect() as (arg: unknown, params: { type?: 'Normal'; reason: string; message: string }) => void,
     tellPod: effect() as (arg: unknown, params: { ok: boolean }) => void,
     noteStopping: enqueueActions(({ context, enqueue }) => {
-      enqueue(killing(`Stopping container ${context.settings.name}`) as never);
+      enqueue(killing(`Stopping container ${context.settings.name}`));
     }),
-    noteHookFailure: enqueueActions(({ enqueue }) => enqueue(killing('FailedPostStartHook') as never)),
+    noteHookFailure: enqueueActions(({ enqueue }) => enqueue(killing('FailedPostStartHook'))),
     noteIllness: enqueueActions(({ context: { settings }, event, enqueue }) => {
-      const failed = `Container ${settings.name} failed ${(event as Of<'probe.turned'>).probe} probe`;
+      const failed = `Container ${settings.name} failed ${eventOf(event, 'probe.turned').probe} probe`;
       const isLast = settings.restartPolicy === 'Never';
-      enqueue(killing(isLast ? failed : `${failed}, will be restarted`) as never);
+      enqueue(killing(isLast ? failed : `${failed}, will be restarted`));
     }),
-    see: assign(({ context, event }) => taken(context, event as Seen)),
+    see: assign(({ context, event }) => taken(context, seenIn(event))),
     adopt: assign(({ event }) => {
-      const { observation, last, strikes, health } = event as Of<'container.adopted'>;
+      const { observation, last, strikes, health } = eventOf(event, 'container.adopted');
       const known = health?.id === observation.id ? health : undefined;
       const is = { isHooked: known !== undefined, isStarted: !!known?.started, isReady: !!known?.ready };
       const { attempt, imageRef } = observation;
       return { restarts: attempt, strikes, last, imageRef, ...is, isAdopted: true };
     }),
-    keepImage: assign(({ event }) => ({ imageRef: (event as Of<'image.ready'>).imageRef, pulls: 0 })),
-    keepCreated: assign(({ event }) => ({ current: (event as Of<'container.created'>).observation })),
+    keepImage: assign(({ event }) => ({ imageRef: eventOf(event, 'image.ready').imageRef, pulls: 0 })),
+    keepCreated: assign(({ event }) => ({ current: eventOf(event, 'container.created').observation })),
     keepRefusal: assign(({ event }) => {
-      const { reason, message } = event as Of<'container.refused'>;
+      const { reason, message } = eventOf(event, 'container.refused');
       return { waiting: { reason, message } };
     }),
     keepPullFailure: assign(({ context, event }) => {
-      const { reason, message } = event as Of<'image.failed'>;
+      const { reason, message } = eventOf(event, 'image.failed');
       return { waiting: { reason, message }, pulls: context.pulls + 1 };
     }),
     showPullBackOff: assign(({ context }) => {
@@ -93,7 +91,7 @@ export const containerSetup = setup({
       };
     }),
     showStartFailure: assign(({ event }) => ({
-      waiting: { reason: 'RunContainerError', message: (event as Of<'container.startFailed'>).message },
+      waiting: { reason: 'RunContainerError', message: eventOf(event, 'container.startFailed').message },
     })),
     /** What could not even start says so for a moment first. */
     showCrashUnlessNew: assign((asked) =>
@@ -120,34 +118,34 @@ export const containerSetup = setup({
     }),
     /** After its hook: what is left of the grace, and never too little to end by itself. */
     keepLeft: assign(({ context: { endBy, graceSeconds }, event }) => {
-      const { at } = event as Of<'preStop.done'>;
+      const { at } = eventOf(event, 'preStop.done');
       return { graceSeconds: Math.max(LEAST_GRACE_SECONDS, secondsLeft(endBy ?? at, at, graceSeconds)) };
     }),
     keepLeast: assign({ graceSeconds: LEAST_GRACE_SECONDS }),
     keepHooked: assign({ isHooked: true }),
     keepHookFailure: assign(({ context, event }) => {
-      const { message, at } = event as Of<'postStart.failed'>;
+      const { message, at } = eventOf(event, 'postStart.failed');
       const { graceSeconds } = context.settings;
       const waiting = { reason: 'PostStartHookError', message };
       return { waiting, graceSeconds, endBy: at + graceSeconds * 1_000 };
     }),
     keepIllness: assign(({ event }) => {
-      const { graceSeconds, at } = event as Of<'probe.turned'>;
+      const { graceSeconds, at } = eventOf(event, 'probe.turned');
       return { isUnwell: true, graceSeconds, endBy: at + graceSeconds * 1_000 };
     }),
     keepImageName: assign(({ context, event }) => ({
-      settings: { ...context.settings, image: (event as Of<'image.changed'>).image },
+      settings: { ...context.settings, image: eventOf(event, 'image.changed').image },
       pulls: 0,
       strikes: 0,
     })),
     outdate: enqueueActions(({ context, event, enqueue }) => {
       const { name, graceSeconds } = context.settings;
-      const endBy = (event as Of<'container.outdated'>).at + graceSeconds * 1_000;
+      const endBy = eventOf(event, 'container.outdated').at + graceSeconds * 1_000;
       enqueue.assign({ isOutdated: true, graceSeconds, endBy });
-      enqueue(killing(`Container ${name} definition changed, will be restarted`) as never);
+      enqueue(killing(`Container ${name} definition changed, will be restarted`));
     }),
     keepStarted: assign({ isStarted: true }),
-    keepReady: assign({ isReady: ({ event }) => (event as Of<'probe.turned'>).ok }),
+    keepReady: assign({ isReady: ({ event }) => eventOf(event, 'probe.turned').ok }),
     settle: assign(({ context: { settings, isStarted, isReady } }) => ({
       isHooked: true,
       isStarted: isStarted || !settings.hasStartupProbe,

@@ -6,6 +6,7 @@ import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../../../schemas/errors.ts';
 import type { Effect } from '../../../kernel/activation/step.ts';
+import type { ActionOf } from '../../../kernel/registry/machine-types.ts';
 import { runtimeErrorKind, type SandboxConfig } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
 import { leftOf } from '../time-left.ts';
@@ -14,13 +15,14 @@ import { removeDeadContainers, saveRemovedRuns } from './dead-containers.ts';
 import { dnsOf } from './dns.ts';
 import type { PodEvent, SandboxFound } from './events.ts';
 import { isEvicted } from './eviction.ts';
+import type { podMachine } from './machine.ts';
 import { cgroupOf, logFolderOf } from './sandbox.ts';
 import { forbiddenSysctl } from './sysctls.ts';
 import type { PodWorker } from './worker.ts';
 
 export async function performPod(effect: Effect, worker: PodWorker): Promise<AnyEventObject | undefined> {
-  const params = effect.params as any;
-  switch (effect.type) {
+  const { type, params } = effect as ActionOf<typeof podMachine>;
+  switch (type) {
     case 'mountVolumes':
       return mountVolumes(worker);
     case 'createSandbox':

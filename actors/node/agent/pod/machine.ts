@@ -5,6 +5,7 @@
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../../schemas/back-off.ts';
+import { eventOf } from '../../../kernel/registry/machine-types.ts';
 import type { PodContext, PodEvent, PodSettings, SandboxFound } from './events.ts';
 import { turnBy, turnOf, waitingOf } from './turns.ts';
 
@@ -13,10 +14,8 @@ const MOST_MOUNT_RETRY_MS = 122_000;
 const SANDBOX_RETRY_MS = 1_000;
 const MOST_SANDBOX_RETRY_MS = 60_000;
 
-type Of<Type extends PodEvent['type']> = Extract<PodEvent, { type: Type }>;
-
 const without = (context: PodContext, event: PodEvent) =>
-  context.live.filter((name) => name !== (event as Of<'container.ended'>).name);
+  context.live.filter((name) => name !== eventOf(event, 'container.ended').name);
 
 export const podMachine = setup({
   types: { context: {} as PodContext, events: {} as PodEvent, tags: {} as 'settled' },
@@ -30,12 +29,12 @@ export const podMachine = setup({
     release: (_, _params: { sandboxId: string | undefined }) => {},
     remove: () => {},
     keepSandbox: assign(({ event }) => {
-      const { sandbox } = event as Of<'sandbox.ready' | 'pod.adopted'>;
+      const { sandbox } = eventOf(event, 'sandbox.ready', 'pod.adopted');
       return { sandbox, attempt: sandbox.attempt, tries: 0 };
     }),
     /** Once a main container was made, no init container is waited for any more. */
     keepAdopted: assign(({ context: { settings }, event }) => {
-      const { isInitialized } = event as Of<'pod.adopted'>;
+      const { isInitialized } = eventOf(event, 'pod.adopted');
       return isInitialized ? { initDone: settings.init.length, live: settings.sidecars } : {};
     }),
     clearTries: assign({ tries: 0 }),
@@ -53,9 +52,9 @@ export const podMachine = setup({
     }),
     keepEnded: assign(({ context, event }) => ({
       live: without(context, event),
-      at: (event as Of<'container.ended'>).at,
+      at: eventOf(event, 'container.ended').at,
     })),
-    keepLeft: assign({ at: ({ event }) => (event as Of<'services.left'>).at }),
+    keepLeft: assign({ at: ({ event }) => eventOf(event, 'services.left').at }),
     keepInitStarted: assign(({ context }) => ({ initDone: context.initDone + 1 })),
     keepInitDone: assign(({ context, event }) => ({
       live: without(context, event),
@@ -63,16 +62,17 @@ export const podMachine = setup({
     })),
     keepInitFailure: assign(({ context, event }) => ({ live: without(context, event), initFailed: true })),
     keepStop: assign(({ context, event }) => {
-      const { graceSeconds, by, at } = event as Of<'pod.stop'>;
+      const { graceSeconds, by, at } = eventOf(event, 'pod.stop');
       // One that ends by itself already is not given more.
       return { graceSeconds, endBy: context.endBy > 0 ? Math.min(context.endBy, by) : by, at };
     }),
     /** It ends by itself, with the grace that its spec gives unless something else is said. */
     keepEnd: assign(({ context, event }) => {
-      const { at, graceSeconds = context.settings.graceSeconds } = event as Of<'pod.expired'>;
+      const { at, graceSeconds = context.settings.graceSeconds }: { at: number; graceSeconds?: number } =
+        eventOf(event, 'pod.expired', 'container.ended', 'sandbox.lost');
       return { endBy: at + graceSeconds * 1_000, at };
     }),
-    keepFailure: assign(({ event }) => ({ failure: (event as Of<'pod.expired' | 'pod.refused'>).failure })),
+    keepFailure: assign(({ event }) => ({ failure: eventOf(event, 'pod.expired', 'pod.refused').failure })),
   },
   guards: {
     isStopping: ({ context }) => context.graceSeconds !== undefined,
@@ -82,30 +82,30 @@ export const podMachine = setup({
     isLast: ({ context, event }) =>
       without(context, event).every((name) => context.settings.sidecars.includes(name)),
     isNextSidecar: ({ context: { settings, initDone }, event }) => {
-      const { name } = event as Of<'container.started'>;
+      const { name } = eventOf(event, 'container.started');
       return settings.sidecars.includes(name) && settings.init[initDone] === name;
     },
     /** Others had their turn, and somebody's has come. */
     isTurnOver: ({ context, event }) => {
-      const { name, at } = event as Of<'container.ended'>;
+      const { name, at } = eventOf(event, 'container.ended');
       const left = { ...context, live: without(context, event), at };
       const before = turnOf(context).filter((one) => one !== name);
       return turnOf(left).some((one) => !before.includes(one));
     },
-    isReady: ({ event }) => (event as Of<'pod.adopted'>).ready,
+    isReady: ({ event }) => eventOf(event, 'pod.adopted').ready,
     hasInit: ({ context }) => context.initDone < context.settings.init.length,
     /** A sidecar ends for good only together with its pod. */
     endedWell: ({ context, event }) => {
-      const { ok, name } = event as Of<'container.ended'>;
+      const { ok, name } = eventOf(event, 'container.ended');
       return ok || context.settings.sidecars.includes(name);
     },
-    isForced: ({ event }) => (event as Of<'pod.stop'>).graceSeconds === 0,
+    isForced: ({ event }) => eventOf(event, 'pod.stop').graceSeconds === 0,
     isSooner: ({ context, event }) =>
-      context.graceSeconds === undefined || (event as Of<'pod.stop'>).by < context.endBy,
-    mustReplaceSandbox: ({ event }) => (event as Of<'pod.adopted'>).mustReplace,
+      context.graceSeconds === undefined || eventOf(event, 'pod.stop').by < context.endBy,
+    mustReplaceSandbox: ({ event }) => eventOf(event, 'pod.adopted').mustReplace,
     /** A pod that never restarts does not get a second sandbox for containers that died with the first. */
     mayReplaceSandbox: ({ context, event }) =>
-      context.settings.restartPolicy !== 'Never' || (event as Of<'sandbox.lost'>).isUnused === true,
+      context.settings.restartPolicy !== 'Never' || eventOf(event, 'sandbox.lost').isUnused === true,
   },
   delays: {
     mountRetry: ({ context }) => backOff(context.tries - 1, MOUNT_RETRY_MS, MOST_MOUNT_RETRY_MS),

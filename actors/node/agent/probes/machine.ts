@@ -1,6 +1,8 @@
 // One probe of one run of a container: when it asks, and when its answers add up to a verdict. Never touches the world.
 // It speaks only when the verdict changes, so that a thousand good answers cost nothing but themselves.
+
 import { assign, enqueueActions, setup } from 'xstate';
+import { eventOf, ownEffect } from '../../../kernel/registry/machine-types.ts';
 
 export type ProbeName = 'startup' | 'liveness' | 'readiness';
 
@@ -32,8 +34,6 @@ export type ProbeEvent =
   /** Nobody knows: it was not the container that failed. */
   | { type: 'probe.failed'; output: string }
   | { type: 'effect.failed'; message: string };
-
-type Answered = Extract<ProbeEvent, { type: 'probe.answered' }>;
 
 interface Judgement {
   readonly row: number;
@@ -73,23 +73,24 @@ export const probeMachine = setup({
     isHeard: assign({ isAsking: false }),
     runLate: assign({ isLate: true }),
     take: enqueueActions(({ context, event, enqueue }) => {
-      const { ok, output } = event as Answered;
+      const { ok, output } = eventOf(event, 'probe.answered');
       const { row, verdict } = judge(context, ok);
       enqueue.assign({ last: ok, row, verdict, isAsking: false });
-      if (!ok) enqueue({ type: 'noteFailure', params: { output, isUnknown: false } } as never);
+      if (!ok) enqueue(ownEffect({ type: 'noteFailure', params: { output, isUnknown: false } }));
       if (verdict !== undefined && verdict !== context.verdict) {
-        enqueue({ type: 'turn', params: { ok: verdict } } as never);
+        enqueue(ownEffect({ type: 'turn', params: { ok: verdict } }));
       }
     }),
     noteUnknown: enqueueActions(({ event, enqueue }) => {
       const output = 'output' in event ? event.output : event.message;
-      enqueue({ type: 'noteFailure', params: { output, isUnknown: true } } as never);
+      enqueue(ownEffect({ type: 'noteFailure', params: { output, isUnknown: true } }));
     }),
   },
   guards: {
     isAsking: ({ context }) => context.isAsking,
     isLate: ({ context }) => context.isLate,
-    isLast: ({ context, event }) => endsWith(context, judge(context, (event as Answered).ok).verdict),
+    isLast: ({ context, event }) =>
+      endsWith(context, judge(context, eventOf(event, 'probe.answered').ok).verdict),
   },
   delays: {
     delay: ({ context }) => context.settings.delayMs,

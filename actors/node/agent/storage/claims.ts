@@ -1,13 +1,11 @@
 // The persistent volumes of a pod, from what the cluster says of its claims, in kubelet's words where it cannot have
 // one. Pure.
-import type { KubeObject } from '../../../../schemas/object.ts';
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
 import { claimNameOf } from '../../../../schemas/pod/volume-claims.ts';
-import type { ClaimStatus } from '../../../../schemas/volume/claim.ts';
-import type { ClaimSpec } from '../../../../schemas/volume/claim-spec.ts';
-import type { VolumeSpec } from '../../../../schemas/volume/persistent-volume.ts';
+import type { VolumeClaim } from '../../../../schemas/volume/claim.ts';
+import type { PersistentVolume } from '../../../../schemas/volume/persistent-volume.ts';
 import { deferredExpansionBytes } from '../../../volume/persistent-volume/object.ts';
 import type { MachineVolume, VolumeUse } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
@@ -21,7 +19,7 @@ export function claimPath(uid: string, { name }: Volume): string {
 }
 
 /** The volume that the claim is bound to, by name. Errors: VolumeProblem. */
-export function boundVolume(pod: Pod, volume: Volume, claim: KubeObject | undefined): string {
+export function boundVolume(pod: Pod, volume: Volume, claim: VolumeClaim | undefined): string {
   const name = claimNameOf(pod, volume)!;
   if (!claim) throw new VolumeProblem(`persistentvolumeclaim "${name}" not found`);
   const { namespace = 'default', uid } = pod.metadata;
@@ -33,16 +31,16 @@ export function boundVolume(pod: Pod, volume: Volume, claim: KubeObject | undefi
     );
   }
   if (claim.metadata.deletionTimestamp) throw new VolumeProblem('PVC is being deleted');
-  const { volumeName } = (claim.spec ?? {}) as ClaimSpec;
-  const isBound = (claim.status as ClaimStatus | undefined)?.phase === 'Bound';
+  const { volumeName } = claim.spec ?? {};
+  const isBound = claim.status?.phase === 'Bound';
   if (isBound && volumeName) return volumeName;
   throw new VolumeProblem(`PVC ${namespace}/${name} is not bound`);
 }
 
 /** What the machine has to know of it. Errors: VolumeProblem. */
-export function machineVolumeOf(name: string, object: KubeObject | undefined): MachineVolume {
+export function machineVolumeOf(name: string, object: PersistentVolume | undefined): MachineVolume {
   if (!object) throw new VolumeProblem(`persistentvolume "${name}" not found`);
-  const { local, hostPath, nfs, csi, ...spec } = (object.spec ?? {}) as VolumeSpec;
+  const { local, hostPath, nfs, csi, ...spec } = object.spec ?? {};
   const source = JSON.parse(JSON.stringify({ local, hostPath, nfs, csi }));
   return {
     name,

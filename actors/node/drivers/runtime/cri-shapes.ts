@@ -1,5 +1,6 @@
 // Maps between the port's shapes and CRI's messages as the loader gives them (camelCase, enums as names, 64-bit whole
 // numbers as numbers). Knows nothing of calls and errors.
+import type { Untyped } from '../../../../schemas/any.ts';
 import type {
   Container,
   ContainerConfig,
@@ -22,7 +23,7 @@ import type {
 } from '../../ports/runtime.ts';
 
 /** A decoded message. The loader fills in defaults, so fields are there unless they are messages. */
-export type Wire = Record<string, any>;
+export type Wire = Record<string, Untyped>;
 
 const NANOS_PER_MS = 1_000_000;
 

@@ -3,17 +3,12 @@
 // beside this one.
 
 import { promisify } from 'node:util';
-import {
-  type Client,
-  credentials,
-  type GrpcObject,
-  loadPackageDefinition,
-  type Metadata,
-} from '@grpc/grpc-js';
+import { type Client, credentials, loadPackageDefinition, type Metadata } from '@grpc/grpc-js';
 import { loadSync, type MessageTypeDefinition, type PackageDefinition } from '@grpc/proto-loader';
 import { sharedEnding } from '../../../../messaging/ending.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { ownFile } from '../../../../messaging/system/index.ts';
+import type { Untyped } from '../../../../schemas/any.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import type { ContentCalls } from './containerd-progress.ts';
@@ -236,8 +231,8 @@ function statsCalls(call: Call): Pick<Runtime, 'containerStats' | 'listContainer
 }
 
 interface Stubs {
-  readonly runtime: any;
-  readonly image: any;
+  readonly runtime: Untyped;
+  readonly image: Untyped;
   readonly events: EventCalls;
   readonly content: ContentCalls;
   readonly all: readonly Client[];
@@ -252,8 +247,8 @@ function openStubs(socket: string): Stubs {
     { keepCase: false, longs: Number, enums: String, defaults: true, oneofs: true },
   );
   const definition = loaded;
-  const services = loadPackageDefinition(definition) as Record<string, GrpcObject> as any;
-  const open = (Service: new (...args: any[]) => any) =>
+  const services: Untyped = loadPackageDefinition(definition);
+  const open = (Service: new (...args: unknown[]) => Untyped) =>
     new Service(`unix:${socket}`, credentials.createInsecure(), {
       'grpc.max_receive_message_length': LARGEST_MESSAGE_BYTES,
       'grpc.default_authority': 'localhost',

@@ -1,6 +1,6 @@
 // The pods of which a host's view shows that no node takes them, or that they just look for one: all of the cluster's,
 // whoever holds them, in the order in which they may have what comes up. Pure.
-import type { KubeObject } from '../../../../schemas/object.ts';
+import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { ViewEntry } from '../../../kernel/store/view-entry.ts';
 import { isParked } from '../../binding.ts';
 import type { PodContext } from '../../machine.ts';
@@ -31,10 +31,10 @@ export class Waiting {
   attempts: number;
   /** Monotonic time of the next recheck of a parked pod. */
   recheckAt = Infinity;
-  private readonly object: KubeObject;
+  private readonly object: Pod;
   private known: Wanted | undefined;
 
-  constructor({ key, revision, record }: ViewEntry, before: Waiting | undefined) {
+  constructor({ key, revision, record }: ViewEntry<Pod>, before: Waiting | undefined) {
     const { object, actor } = record;
     const { asked = {}, helpedBy, attempts = 0 } = actor.context as Partial<PodContext>;
     const { priority, preemptionPolicy } = rankOf(object);
@@ -91,7 +91,7 @@ export class WaitingPods {
       this.pods.delete(key);
       return undefined;
     }
-    const waiting = new Waiting(now, this.pods.get(key));
+    const waiting = new Waiting(now as ViewEntry<Pod>, this.pods.get(key));
     this.pods.set(key, waiting);
     return waiting;
   }

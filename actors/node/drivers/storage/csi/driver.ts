@@ -1,15 +1,17 @@
 // A CSI driver behind its socket: what it is and can do, and its calls, each with a deadline and without retries.
 // What a driver refuses is a VolumeProblem in the driver's own words, without the secrets that it was told.
-import { type Client, credentials, type GrpcObject, loadPackageDefinition } from '@grpc/grpc-js';
+
+import { type Client, credentials, loadPackageDefinition } from '@grpc/grpc-js';
 import { loadSync, type PackageDefinition } from '@grpc/proto-loader';
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { ownFile } from '../../../../../messaging/system/index.ts';
+import type { Untyped } from '../../../../../schemas/any.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
 import { cleaned, GRPC, type GrpcFailure } from '../../runtime/cri-errors.ts';
 
 /** A decoded message; the loader fills in defaults. */
-export type Wire = Record<string, any>;
+export type Wire = Record<string, Untyped>;
 
 const CALL_MS = 120_000;
 /** Who a driver is it has to say quickly, since others wait for the answer. */
@@ -62,12 +64,12 @@ export function isBound({ topology, can }: CsiDriver): boolean {
 let loaded: PackageDefinition | undefined;
 
 /** The services of both protocols, for clients and drivers. */
-export function csiServices(): any {
+export function csiServices(): Untyped {
   loaded ??= loadSync(
     PROTOS.map((name) => ownFile(`actors/node/drivers/storage/csi/${name}.proto`)),
     { keepCase: false, longs: Number, enums: String, defaults: true, oneofs: true },
   );
-  return loadPackageDefinition(loaded) as Record<string, GrpcObject>;
+  return loadPackageDefinition(loaded);
 }
 
 /**
@@ -150,7 +152,7 @@ function capabilitiesIn(service: string, { capabilities }: Wire): string[] {
   );
 }
 
-function clientOf(Service: new (...args: any[]) => Client, socket: string): Client {
+function clientOf(Service: new (...args: unknown[]) => Client, socket: string): Client {
   return new Service(`unix:${socket.replace(/^unix:(\/\/)?/, '')}`, credentials.createInsecure(), {
     'grpc.default_authority': 'localhost',
     'grpc.use_local_subchannel_pool': 1,
@@ -162,7 +164,7 @@ function caller(client: Client, clock: Clock, withinMs: number) {
   return (name: string, request: Wire): Promise<Wire> =>
     new Promise((resolve, reject) => {
       const deadline = clock.now() + withinMs;
-      (client as any)[name](request, { deadline }, (failure: GrpcFailure | null, answer: Wire) =>
+      (client as Untyped)[name](request, { deadline }, (failure: GrpcFailure | null, answer: Wire) =>
         failure ? reject(problemOf(name, failure, request.secrets)) : resolve(answer),
       );
     });

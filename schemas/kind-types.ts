@@ -1,0 +1,93 @@
+// The type of the objects of each built-in kind.
+
+import type { Role, RoleBinding } from './access/rbac.ts';
+import type { HorizontalPodAutoscaler } from './autoscaler/spec.ts';
+import type { ConfigMap } from './config-map.ts';
+import type { CustomResourceDefinition } from './custom/definition.ts';
+import type { DisruptionBudget } from './disruption-budget.ts';
+import type { Event } from './event.ts';
+import type { AdmissionPolicy, AdmissionPolicyBinding } from './extension/admission-policy.ts';
+import type { APIService } from './extension/api-service.ts';
+import type { WebhookConfiguration } from './extension/webhook-configuration.ts';
+import type { Lease } from './lease.ts';
+import type { LimitRange } from './limit-range.ts';
+import type { Namespace } from './namespace.ts';
+import type { NetworkPolicy } from './network-policy.ts';
+import type { Node } from './node.ts';
+import type { KubeObject } from './object.ts';
+import type { Pod } from './pod/kind.ts';
+import type { PriorityClass } from './priority-class.ts';
+import type { ResourceQuota } from './resource-quota.ts';
+import type { Secret } from './secret.ts';
+import type { EndpointSlice } from './service/endpoint-slice.ts';
+import type { Endpoints } from './service/endpoints.ts';
+import type { Ingress } from './service/ingress.ts';
+import type { IngressClass } from './service/ingress-class.ts';
+import type { Service } from './service/kind.ts';
+import type { ServiceAccount } from './service-account.ts';
+import type { VolumeClaim } from './volume/claim.ts';
+import type { PersistentVolume } from './volume/persistent-volume.ts';
+import type { VolumeSnapshot } from './volume/snapshot.ts';
+import type { SnapshotClass } from './volume/snapshot-class.ts';
+import type { SnapshotContent } from './volume/snapshot-content.ts';
+import type { StorageClass } from './volume/storage-class.ts';
+import type { ControllerRevision } from './workload/controller-revision.ts';
+import type { CronJob } from './workload/cron-job.ts';
+import type { DaemonSet } from './workload/daemon-set.ts';
+import type { Deployment } from './workload/deployment.ts';
+import type { Job } from './workload/job.ts';
+import type { ReplicaSet } from './workload/replica-set.ts';
+import type { ReplicationController } from './workload/replication-controller.ts';
+import type { StatefulSet } from './workload/stateful-set.ts';
+import type { PodTemplateObject } from './workload/template-kind.ts';
+
+/** The type of each built-in kind's objects, by plural name. */
+export interface Kinds {
+  apiservices: APIService;
+  configmaps: ConfigMap;
+  controllerrevisions: ControllerRevision;
+  cronjobs: CronJob;
+  customresourcedefinitions: CustomResourceDefinition;
+  daemonsets: DaemonSet;
+  deployments: Deployment;
+  endpoints: Endpoints;
+  endpointslices: EndpointSlice;
+  events: Event;
+  horizontalpodautoscalers: HorizontalPodAutoscaler;
+  ingressclasses: IngressClass;
+  ingresses: Ingress;
+  jobs: Job;
+  leases: Lease;
+  mutatingwebhookconfigurations: WebhookConfiguration;
+  limitranges: LimitRange;
+  namespaces: Namespace;
+  networkpolicies: NetworkPolicy;
+  nodes: Node;
+  persistentvolumeclaims: VolumeClaim;
+  persistentvolumes: PersistentVolume;
+  poddisruptionbudgets: DisruptionBudget;
+  pods: Pod;
+  podtemplates: PodTemplateObject;
+  priorityclasses: PriorityClass;
+  roles: Role;
+  clusterroles: Role;
+  rolebindings: RoleBinding;
+  clusterrolebindings: RoleBinding;
+  replicasets: ReplicaSet;
+  replicationcontrollers: ReplicationController;
+  resourcequotas: ResourceQuota;
+  secrets: Secret;
+  serviceaccounts: ServiceAccount;
+  services: Service;
+  statefulsets: StatefulSet;
+  storageclasses: StorageClass;
+  validatingadmissionpolicies: AdmissionPolicy;
+  validatingadmissionpolicybindings: AdmissionPolicyBinding;
+  validatingwebhookconfigurations: WebhookConfiguration;
+  volumesnapshotclasses: SnapshotClass;
+  volumesnapshotcontents: SnapshotContent;
+  volumesnapshots: VolumeSnapshot;
+}
+
+/** The type of the objects with this plural name: `KubeObject` unless it is the literal name of a built-in kind. */
+export type ObjectOfPlural<Plural extends string> = Plural extends keyof Kinds ? Kinds[Plural] : KubeObject;
