@@ -121,74 +121,69 @@ async function pageOf(
   const page = new Page({ nowMs: session.clock.now(), zoneMinutes: session.io.zoneMinutes });
   const wanted = String(options.showEvents ?? 'true') !== 'false' && kind.plural !== 'events';
   const events = wanted ? await eventsOf(client, object) : undefined;
+  await describeByKind(page, client, kind, object, events);
+  return page.toString();
+}
+
+async function describeByKind(
+  page: Page,
+  client: Client,
+  kind: Kind,
+  object: KubeObject,
+  events: Event[] | undefined,
+): Promise<void> {
   switch (kind.plural) {
     case 'pods':
-      describePod(page, object as Pod, events);
-      break;
+      return describePod(page, object as Pod, events);
     case 'nodes':
-      describeNode(page, object as Node, await podsOf(client, object.metadata.name), events);
-      break;
+      return describeNode(page, object as Node, await podsOf(client, object.metadata.name), events);
     case 'namespaces':
-      describeNamespace(page, object, ...(await limitsIn(client, object.metadata.name)));
-      break;
+      return describeNamespace(page, object, ...(await limitsIn(client, object.metadata.name)));
     case 'resourcequotas':
-      describeQuota(page, object);
-      break;
+      return describeQuota(page, object);
     case 'limitranges':
-      describeLimitRange(page, object as LimitRange);
-      break;
+      return describeLimitRange(page, object as LimitRange);
     case 'configmaps':
-      describeConfigMap(page, object, events);
-      break;
+      return describeConfigMap(page, object, events);
     case 'secrets':
-      describeSecret(page, object);
-      break;
+      return describeSecret(page, object);
     case 'poddisruptionbudgets':
-      describeBudget(page, object, events);
-      break;
+      return describeBudget(page, object, events);
     case 'services':
-      describeService(page, object, await slicesOf(client, object), events);
-      break;
+      return describeService(page, object, await slicesOf(client, object), events);
     case 'endpoints':
-      describeEndpoints(page, object, events);
-      break;
+      return describeEndpoints(page, object, events);
     case 'endpointslices':
-      describeSlice(page, object, events);
-      break;
+      return describeSlice(page, object, events);
     case 'deployments':
-      describeDeployment(page, object as Deployment, await setsOf(client, object as Deployment), events);
-      break;
+      return describeDeployment(
+        page,
+        object as Deployment,
+        await setsOf(client, object as Deployment),
+        events,
+      );
     case 'replicasets':
     case 'replicationcontrollers':
-      describeReplicaSet(page, object as ReplicaSet, await podsBeside(client, object), events);
-      break;
+      return describeReplicaSet(page, object as ReplicaSet, await podsBeside(client, object), events);
     case 'daemonsets':
-      describeDaemonSet(page, object as DaemonSet, await podsBeside(client, object), events);
-      break;
+      return describeDaemonSet(page, object as DaemonSet, await podsBeside(client, object), events);
     case 'cronjobs':
-      describeCronJob(page, object as CronJob, events);
-      break;
+      return describeCronJob(page, object as CronJob, events);
     case 'jobs':
-      describeJob(page, object as Job, events);
-      break;
+      return describeJob(page, object as Job, events);
     case 'statefulsets':
-      describeStatefulSet(page, object as StatefulSet, await podsBeside(client, object), events);
-      break;
+      return describeStatefulSet(page, object as StatefulSet, await podsBeside(client, object), events);
     case 'persistentvolumes':
-      describePersistentVolume(page, object, events);
-      break;
+      return describePersistentVolume(page, object, events);
     case 'persistentvolumeclaims': {
       const pods = await podsBeside(client, object);
-      describeClaim(page, object, { pods, usedBytes: await usedBy(client, object), events });
-      break;
+      return describeClaim(page, object, { pods, usedBytes: await usedBy(client, object), events });
     }
     case 'storageclasses':
-      describeClass(page, object, events);
-      break;
+      return describeClass(page, object, events);
     default:
-      describeObject(page, object, events);
+      return describeObject(page, object, events);
   }
-  return page.toString();
 }
 
 /** Events are a courtesy: a description without them is better than none. */

@@ -149,18 +149,23 @@ function Slider({
         onInput={({ currentTarget }) => show(currentTarget.valueAsNumber)}
         onKeyDown={onKeyDown}
       />
-      {!session.run && (
-        <select
-          aria-label="Range"
-          value={route.range ?? DEFAULT_RANGE}
-          onChange={({ currentTarget }) => update({ range: currentTarget.value })}
-        >
-          {[...RANGES.keys()].map((range) => (
-            <option key={range}>{range}</option>
-          ))}
-        </select>
-      )}
+      {!session.run && <RangeSelect />}
     </div>
+  );
+}
+
+function RangeSelect(): VNode {
+  const { route, update } = usePage();
+  return (
+    <select
+      aria-label="Range"
+      value={route.range ?? DEFAULT_RANGE}
+      onChange={({ currentTarget }) => update({ range: currentTarget.value })}
+    >
+      {[...RANGES.keys()].map((range) => (
+        <option key={range}>{range}</option>
+      ))}
+    </select>
   );
 }
 

@@ -4,7 +4,7 @@
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { deleteOptionsOf, isDryRun } from '../../../messaging/verb-options.ts';
 import { hasCode } from '../../../schemas/errors.ts';
-import { converted, inVersion } from '../../../schemas/kind.ts';
+import { converted, inVersion, type Kind } from '../../../schemas/kind.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { ActivationHost, ActiveActor } from '../activation/activation-host.ts';
 import { type Decision, type Loaded, verbOf } from '../activation/decide.ts';
@@ -16,46 +16,24 @@ import { mutateAgain, type PendingRequest, runPhase } from './chain.ts';
 import { paced } from './pacing.ts';
 import type { CommitListener } from './plugin.ts';
 
+type Actor = Pick<ActiveActor, 'id' | 'definition'>;
+type Step = (outcome: VerbOutcome) => Decision;
+
 /** Admits a write verb and returns the decision to commit. `step` steps the machine with the admitted object. */
 export async function admit(
-  { id, definition }: Pick<ActiveActor, 'id' | 'definition'>,
+  actor: Actor,
   mail: Mail,
   loaded: Loaded | undefined,
   host: ActivationHost,
-  step: (outcome: VerbOutcome) => Decision,
+  step: Step,
 ): Promise<Decision> {
-  const { bucket, view, world } = host;
-  const verb = verbOf(mail.event)!;
+  const { id, definition } = actor;
+  const { verb, body, options, dryRun, kind } = writeOf(mail, definition.kind);
   const before = loaded?.record.object;
-  const { options = {} } = mail;
-  const body: unknown = options.patchType ? mail.event.patch : mail.event.body;
-  const dryRun = isDryRun(verb === 'delete' ? deleteOptionsOf(body, options) : options);
   const stored = definition.kind;
-  const kind = stored.versions?.find(({ apiVersion }) => apiVersion === options.version) ?? stored;
-  const current = loaded && {
-    object: kind.convertAll
-      ? await converted(loaded.record.object, kind)
-      : inVersion(loaded.record.object, kind),
-    revision: loaded.revision,
-    actor: loaded.record.actor,
-  };
-  const nowMs = world.clock.now();
-  const steps = performVerb(
-    { verb, body, options },
-    {
-      id,
-      definition: kind === stored ? definition : { ...definition, kind },
-      current,
-      now: timestamp(nowMs),
-      nowMs,
-      uid: loaded ? '' : world.random.uuid(),
-    },
-  );
-  // Users decide what these cost to validate.
-  const isPaced =
-    kind.jsonSchema !== undefined || /^(apiextensions|admissionregistration)\./.test(kind.apiVersion);
-  const advance = <T>(value?: unknown) =>
-    isPaced ? paced(world.clock, stored, () => resume<T>(steps, value)) : resume<T>(steps, value);
+  const oldObject = before && (kind.convertAll ? await converted(before, kind) : inVersion(before, kind));
+  const current = loaded && { object: oldObject!, revision: loaded.revision, actor: loaded.record.actor };
+  const advance = startVerb(actor, { verb, body, options }, kind, current, host);
   const warnings: string[] = [];
   const afterCommit: CommitListener[] = [];
   const request: PendingRequest = {
@@ -65,8 +43,8 @@ export async function admit(
     operation: verb === 'delete' ? 'DELETE' : loaded ? 'UPDATE' : 'CREATE',
     subresource: options.subresource as string | undefined,
     object: await advance(),
-    oldObject: current?.object,
-    revision: current?.revision,
+    oldObject,
+    revision: loaded?.revision,
     resourceVersion: loaded && objectRevisionOf(loaded),
     user: mail.user,
     from: mail.from,
@@ -90,38 +68,64 @@ export async function admit(
   if (validating) await validating;
 
   const object = stored.convertAll ? await converted(valid, stored) : inVersion(valid, stored);
-  const decide = (outcome: VerbOutcome) => {
-    try {
-      return dryRun ? orRefuse(() => step(outcome)) : step(outcome);
-    } catch (error) {
-      // As in Kubernetes, an update that fits only without managedFields is stored without them.
-      if (!hasCode(error, 'TOO_LARGE') || options.serverSide) throw error;
-      return step({ ...outcome, object: withManagedFields(outcome.object, undefined) });
-    }
-  };
-  let decision = decide({ object, event, result, warnings });
+  const outcome = { object, event, result, warnings };
+  let decision = decide(step, outcome, request);
   if (definition.claim && decision.record && !decision.remove) {
-    const claimed = await definition.claim({
-      id,
-      before,
-      after: decision.record.object,
-      dryRun,
-      bucket,
-      view,
-      world,
-    });
-    if (claimed)
-      decision = decide({
-        object: { ...object, spec: { ...object.spec, ...claimed } },
-        event,
-        result,
-        warnings,
-      });
+    const { bucket, view, world } = host;
+    const after = decision.record.object;
+    const claimed = await definition.claim({ id, before, after, dryRun, bucket, view, world });
+    const spec = { ...object.spec, ...claimed };
+    if (claimed) decision = decide(step, { ...outcome, object: { ...object, spec } }, request);
   }
   const reserving = event && runPhase('reserve', chain, request, host);
   if (reserving) await reserving;
   if (dryRun) return { ...decision, record: undefined, remove: false, effects: [], fact: undefined };
   return afterCommit.length > 0 ? { ...decision, afterCommit } : decision;
+}
+
+/** The write that `mail` requests. `kind` is the version of the stored kind that the client uses. */
+function writeOf(mail: Mail, stored: Kind) {
+  const verb = verbOf(mail.event)!;
+  const { options = {} } = mail;
+  const body: unknown = options.patchType ? mail.event.patch : mail.event.body;
+  const dryRun = isDryRun(verb === 'delete' ? deleteOptionsOf(body, options) : options);
+  const kind = stored.versions?.find(({ apiVersion }) => apiVersion === options.version) ?? stored;
+  return { verb, body, options, dryRun, kind };
+}
+
+/** Returns a function that runs the next stage of the verb: first merge and decode, then schema validation. */
+function startVerb(
+  { id, definition }: Actor,
+  write: Parameters<typeof performVerb>[0],
+  kind: Kind,
+  current: Parameters<typeof performVerb>[1]['current'],
+  { world }: ActivationHost,
+) {
+  const stored = definition.kind;
+  const nowMs = world.clock.now();
+  const steps = performVerb(write, {
+    id,
+    definition: kind === stored ? definition : { ...definition, kind },
+    current,
+    now: timestamp(nowMs),
+    nowMs,
+    uid: current ? '' : world.random.uuid(),
+  });
+  // Users decide what these cost to validate.
+  const isPaced =
+    kind.jsonSchema !== undefined || /^(apiextensions|admissionregistration)\./.test(kind.apiVersion);
+  return <T>(value?: unknown) =>
+    isPaced ? paced(world.clock, stored, () => resume<T>(steps, value)) : resume<T>(steps, value);
+}
+
+function decide(step: Step, outcome: VerbOutcome, { dryRun, options }: PendingRequest): Decision {
+  try {
+    return dryRun ? orRefuse(() => step(outcome)) : step(outcome);
+  } catch (error) {
+    // As in Kubernetes, an update that fits only without managedFields is stored without them.
+    if (!hasCode(error, 'TOO_LARGE') || options.serverSide) throw error;
+    return step({ ...outcome, object: withManagedFields(outcome.object, undefined) });
+  }
 }
 
 function resume<T>(steps: Generator<unknown, unknown, unknown>, value?: unknown): T {

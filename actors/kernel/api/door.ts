@@ -173,7 +173,7 @@ export class Door {
     message: Message,
     traceparent?: string,
   ): Promise<Reply | undefined> {
-    const { host } = this.options;
+    const { host, events } = this.options;
     // The view may not show a new CustomResourceDefinition yet.
     if (!servedKind(host.registry, given.plural)) await host.view.freshness.confirm();
     if (given.plural === DISCOVERY && given.verb === 'get' && given.node === undefined) {
@@ -195,7 +195,7 @@ export class Door {
       if (kind.plural === 'events' && address.verb !== 'get') {
         checkedOptions('events', options);
         checkKindSize(address, message.data.length);
-        return { value: await writeNodeEvent(this.options.events, node, asked) };
+        return { value: await writeNodeEvent(events, node, asked) };
       }
     }
     const preparing = host.registry.get(kind.plural)?.beforeRequest?.(host);
@@ -216,13 +216,8 @@ export class Door {
       case 'list':
         return this.list(kind, address, options, message.headers[HEADER.batch] !== undefined);
       case 'watch': {
-        const given = { message, signal: this.closing.signal };
-        await this.reads.watch(
-          kind,
-          criteriaOf(kind, address.namespace, options, address.name),
-          options,
-          given,
-        );
+        const criteria = criteriaOf(kind, address.namespace, options, address.name);
+        await this.reads.watch(kind, criteria, options, { message, signal: this.closing.signal });
         return undefined;
       }
       case 'logs':
@@ -235,15 +230,7 @@ export class Door {
         return usageReply(this.options.host, kind, address, options);
       default:
         if (this.own.has(address.verb)) return this.performOwn(address, message, options, user, traceparent);
-        await write(host, {
-          kind,
-          address,
-          message,
-          options,
-          user,
-          traceparent,
-          events: this.options.events,
-        });
+        await write(host, { kind, address, message, options, user, traceparent, events });
         return undefined;
     }
   }
