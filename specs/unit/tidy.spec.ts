@@ -1,7 +1,10 @@
-// Code about code: who may import whom, how long files, functions and lines may be, what only adapters may touch,
-// that nothing lies about unused. A rule that has exceptions names them here, each with its reason.
+// Applies the rules for the structure of the source to the repository: the order of folders, dead files, size limits,
+// what only adapters may use, and the paths that the documentation names. The rules and their exceptions are here. The
+// checks are in specs/support/tidy, and tidy-checks.spec.ts shows that each of them can fail.
 import { readdirSync, readFileSync } from 'node:fs';
-import { basename, dirname, join, relative, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
+import * as checks from '../support/tidy/checks.ts';
+import { parseSource } from '../support/tidy/source.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
@@ -77,180 +80,143 @@ const GRPC = ['actors/node/drivers/runtime/', 'actors/node/drivers/storage/csi/'
 /** Folders whose files may print. */
 const PRINTERS = ['examples/kinds/', 'cli/', 'bench/', 'specs/'];
 
-const BANNED: readonly [RegExp, string][] = [
-  [/\bDate\.now\b|\bnew Date\(\)/, 'time comes from the Clock'],
-  [/\bMath\.random\b|\brandomUUID\b|\brandomBytes\b/, 'chance comes from Random'],
-  [/\bset(Timeout|Interval|Immediate)\(/, 'waiting is done on the Clock'],
-  [/\bprocess\.hrtime\b|\bperformance\.now\b/, 'time is measured on the Clock'],
-  [
-    /from 'node:(fs|net|child_process|http|https|dgram|os|crypto|tls)[^']*'/,
-    'the world is touched in adapters',
-  ],
+/** What the package exports, what is bundled or run as a program, and the examples that users start from. */
+const ENTRY_POINTS = [
+  'index.ts',
+  'lab/index.ts',
+  'cli/main.ts',
+  'cli/sim/sim-worker.ts',
+  'dashboard/app/main.tsx',
+  'bench/main.ts',
+  'bench/dns-server.ts',
+  'bench/part.ts',
+  'bench/traffic.ts',
+  'bench/versus/fake-kubelet.ts',
+  'examples/csi-loop/driver.ts',
+  'examples/kinds/database.ts',
+  'examples/kinds/service.ts',
+  'examples/nats-volumes.ts',
+  'examples/simulation/payment.ts',
 ];
 
-interface Source {
-  readonly path: string;
-  readonly text: string;
-  readonly imports: readonly string[];
-}
+/** Source files that only specs import: the inputs of the generated reference, and in-memory twins of drivers. */
+const USED_BY_SPECS = [
+  'actors/fact-messages.ts',
+  'actors/messages.ts',
+  'schemas/docs.ts',
+  'actors/node/drivers/disk/memory.ts',
+  'actors/node/drivers/health/memory.ts',
+  'actors/node/drivers/pressure/memory.ts',
+];
 
-function sourcesBelow(folder: string): string[] {
+/** Programs that a spec or an npm script starts as a process. */
+const SPEC_PROGRAMS = [
+  'specs/sim/support/self-test-main.ts',
+  'specs/support/agent-process.ts',
+  'specs/support/outcomes/counter-main.ts',
+  'specs/support/outcomes/lab-main.ts',
+  'specs/support/storage-process.ts',
+];
+
+const RESTRICTED_IMPORTS: readonly checks.Restriction[] = [
+  {
+    pattern: /^xstate$/,
+    allowed: [/machine\.ts$/, /^actors\/kernel\/\w+\/(step|passive)\.ts$/, 'examples/'],
+    allowsTypes: true,
+    why: 'only machines and the code that steps them use xstate',
+  },
+  { pattern: /^@nats-io\//, allowed: ['messaging/nats/'], why: 'use the Bus and Store ports' },
+  { pattern: /^@grpc\//, allowed: GRPC, why: 'only the CRI and CSI drivers use gRPC' },
+  {
+    pattern: /^node:(fs|net|child_process|http|https|dgram|os|crypto|tls)/,
+    allowed: ADAPTERS,
+    why: 'only adapters do I/O',
+  },
+];
+
+const RESTRICTED_REFERENCES: readonly checks.Restriction[] = [
+  {
+    pattern:
+      /^(Date\.now|new Date\(\)|process\.hrtime|performance\.now)$|\bset(Timeout|Interval|Immediate)\b/,
+    allowed: ADAPTERS,
+    why: 'use the Clock port',
+  },
+  { pattern: /^Math\.random$|\brandom(UUID|Bytes)\b/, allowed: ADAPTERS, why: 'use the Random port' },
+  { pattern: /^console\.|^process\.std(out|err)$/, allowed: PRINTERS, why: 'only the command line prints' },
+];
+
+const DISABLED_SPECS: checks.Restriction = {
+  pattern: /^(it|test|describe)\.(only|skip|todo)$|^(xit|xtest|xdescribe|fit|fdescribe)\(\)$/,
+  allowed: [],
+  why: 'every spec must run',
+};
+
+function filesBelow(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {
     if (['node_modules', 'dist', '.git', 'coverage'].includes(entry.name)) return [];
     const path = folder === '' ? entry.name : `${folder}/${entry.name}`;
-    if (entry.isDirectory()) return sourcesBelow(path);
-    return /\.(ts|tsx)$/.test(entry.name) && !entry.name.endsWith('.d.ts') ? [path] : [];
+    return entry.isDirectory() ? filesBelow(path) : [path];
   });
 }
 
-function readSource(path: string): Source {
-  const text = readFileSync(join(ROOT, path), 'utf8');
-  const found = [...text.matchAll(/(?:from|import)\s*\(?\s*'(\.{1,2}\/[^']+)'/g)];
-  const imports = found.map(([, target]) => relative(ROOT, resolve(ROOT, dirname(path), target!)));
-  return { path, text, imports };
-}
-
-const sources = sourcesBelow('').map(readSource);
+const read = (path: string) => readFileSync(join(ROOT, path), 'utf8');
+const files = filesBelow('');
+const sources = files
+  .filter((path) => /(?<!\.d)\.tsx?$/.test(path))
+  .map((path) => parseSource(path, read(path)));
+const specs = sources.filter(({ path }) => path.startsWith('specs/'));
 const product = sources.filter(({ path }) => !path.startsWith('specs/'));
 
-function layerOf(path: string): number {
-  const at = (layer: string) =>
-    layer.split('|').some((name) => path === `${name}.ts` || path.startsWith(`${name}/`));
-  const kernel = LAYERS.indexOf('actors/kernel');
-  return at('actors/kernel') ? kernel : LAYERS.findIndex(at);
-}
-
-const within = (path: string, folders: readonly string[]) =>
-  folders.some((folder) => path.startsWith(folder));
-
-/** Source without comments and without what stands in quotes, line by line. */
-function codeOf({ text }: Source): string[] {
-  return text
-    .replace(/\/\*[\s\S]*?\*\//g, (comment) => comment.replace(/[^\n]/g, ''))
-    .split('\n')
-    .map((line) => line.replace(/(^|\s)\/\/.*$/, ''));
-}
-
-test('the tree is read', () => {
-  expect(product.length).toBeGreaterThan(50);
-});
-
-test('a folder imports only what stands before it', () => {
-  const wrong = product.flatMap(({ path, imports }) =>
-    imports
-      .filter((target) => layerOf(target) > layerOf(path) || layerOf(path) < 0)
-      .map((target) => `${path} imports ${target}`),
-  );
-  expect(wrong).toEqual([]);
-});
-
-test('only step.ts and the machines import xstate, only messaging/nats the NATS clients', () => {
-  const wrong = product.flatMap(({ path, text }) => {
-    const xstate = /^import (?!type).*from 'xstate'/m.test(text);
-    const machine = /machine\.ts$|^examples|actors\/kernel\/\w+\/(step|passive)\.ts$/.test(path);
-    const nats = /from '@nats-io\//.test(text) && !path.startsWith('messaging/nats/');
-    const grpc = /from '@grpc\//.test(text) && !within(path, GRPC);
-    return (xstate && !machine) || nats || grpc ? [path] : [];
-  });
-  expect(wrong).toEqual([]);
-});
-
-test('only adapters touch time, chance, sockets, files and processes', () => {
-  const wrong = product
-    .filter(({ path }) => !within(path, ADAPTERS))
-    .flatMap((source) =>
-      codeOf(source).flatMap((line, index) =>
-        BANNED.filter(([pattern]) => pattern.test(line)).map(
-          ([, why]) => `${source.path}:${index + 1}: ${why}`,
-        ),
-      ),
-    );
-  expect(wrong).toEqual([]);
-});
-
-test('only the command line prints', () => {
-  const wrong = sources
-    .filter(({ path }) => !within(path, PRINTERS))
-    .filter((source) => codeOf(source).some((line) => /\bconsole\.|process\.std(out|err)\b/.test(line)))
-    .map(({ path }) => path);
-  expect(wrong).toEqual([]);
-});
-
-test(`files have at most ${LONGEST_FILE} lines of at most ${LONGEST_LINE} characters`, () => {
-  const wrong = sources.flatMap(({ path, text }) => {
-    const lines = text.split('\n');
-    const spec = path.startsWith('specs/');
-    const long = lines.findIndex((line) => line.length > (spec ? LONGEST_SPEC_LINE : LONGEST_LINE));
-    if (long >= 0) return [`${path}:${long + 1}: ${lines[long]!.length} characters`];
-    return lines.length > (spec ? LONGEST_SPEC : LONGEST_FILE) ? [`${path}: ${lines.length} lines`] : [];
-  });
-  expect(wrong).toEqual([]);
-});
-
-test(`functions have at most ${LONGEST_FUNCTION} lines`, () => {
-  expect(product.flatMap(longFunctions)).toEqual([]);
-});
-
-/** The head of a function or method, which ends at the first `}` of its own depth: the formatter guarantees it. */
-const HEAD = new RegExp(
-  [
-    '^( *)(?:export )?(?:default )?(?:private |static |readonly |override )*(?:async )?',
-    String.raw`(?:function\b.*|\*?[#\w[\].]+\(.*\).*|const \w+ = (?:async )?\(.*=>) \{$`,
-  ].join(''),
-);
-
-function longFunctions(source: Source): string[] {
-  const lines = source.text.split('\n');
-  return lines.flatMap((line, index) => {
-    const indent = HEAD.exec(line)?.[1];
-    if (indent === undefined || /^ *(if|for|while|switch|return|describe|test)\b/.test(line)) return [];
-    const length = lines.slice(index).findIndex((later) => later.startsWith(`${indent}}`));
-    return length >= LONGEST_FUNCTION ? [`${source.path}:${index + 1}: ${length + 1} lines`] : [];
-  });
-}
-
-test('a file opens with what it is for, and no word stands for nothing', () => {
-  const wrong = product.flatMap(({ path, text }) => {
-    const opens = /^(#!.*\n)?(\/\/|\/\*\*?) \S/.test(text);
-    const vague = /(^|[/-])(manager|handler|util|utils|helper|helpers|common|misc)([.-]|$)/.test(path);
-    return opens && !vague ? [] : [path];
-  });
-  expect(wrong).toEqual([]);
-});
-
-test('no file is dead: each is imported, run, or a door', () => {
-  const doors = [
-    /^index\.ts$/,
-    /^(cli|dashboard\/app)\/main\.tsx?$/,
-    /^bench\//,
-    /^specs\/.*\.spec\.ts$/,
-    /^cli\/commands\//,
-  ];
-  const used = new Set(sources.flatMap(({ imports }) => imports));
-  // A file that is run as a process of its own is named where it is started.
-  const named = (path: string) =>
-    sources.some((other) => other.path !== path && other.text.includes(`${basename(path, '.ts')}.`));
-  const dead = sources
-    .map(({ path }) => path)
-    .filter((path) => !used.has(path) && !doors.some((door) => door.test(path)) && !named(path));
-  expect(dead).toEqual([]);
-});
-
-test('no spec is switched off or narrowed', () => {
-  const narrowed = /\b(it|test|describe)\.(only|skip|todo)\b|\b(xit|xdescribe|fit)\(/;
-  const wrong = sources.filter((source) => narrowed.test(codeOf(source).join('\n'))).map(({ path }) => path);
-  expect(wrong.filter((path) => path !== 'specs/unit/tidy.spec.ts')).toEqual([]);
+test('a folder imports only from itself and earlier layers', () => {
+  expect(checks.layerViolations(sources, LAYERS)).toEqual([]);
 });
 
 test('the kernel has no import cycle, not even through types', () => {
-  const left = new Map(
-    product
-      .filter(({ path }) => path.startsWith('actors/kernel/'))
-      .map(({ path, imports }) => [path, imports]),
-  );
-  for (let before = 0; before !== left.size; ) {
-    before = left.size;
-    for (const [path, imports] of left) if (!imports.some((target) => left.has(target))) left.delete(path);
-  }
-  expect([...left.keys()]).toEqual([]);
+  const kernel = product.filter(({ path }) => path.startsWith('actors/kernel/'));
+  expect(kernel).not.toHaveLength(0);
+  expect(checks.importCycles(kernel)).toEqual([]);
+});
+
+test('every source file is reachable from an entry point', () => {
+  expect(checks.deadFiles(product, [...ENTRY_POINTS, ...USED_BY_SPECS])).toEqual([]);
+  const imported = specs.flatMap(({ imports }) => imports.map(({ target }) => target));
+  expect(USED_BY_SPECS.filter((path) => !imported.includes(path))).toEqual([]);
+});
+
+test('every support file is reachable from a spec', () => {
+  const specFiles = files.filter((path) => path.endsWith('.spec.ts'));
+  expect(checks.deadFiles(specs, [...specFiles, ...SPEC_PROGRAMS])).toEqual([]);
+});
+
+test('xstate, NATS, gRPC and I/O modules are imported only where allowed', () => {
+  expect(checks.restrictedImports(product, RESTRICTED_IMPORTS)).toEqual([]);
+});
+
+test('only adapters use real time and randomness, and only the command line prints', () => {
+  expect(checks.restrictedReferences(product, RESTRICTED_REFERENCES)).toEqual([]);
+});
+
+test('no spec is skipped or focused', () => {
+  expect(checks.restrictedReferences(specs, [DISABLED_SPECS])).toEqual([]);
+});
+
+test(`files have at most ${LONGEST_FILE} lines of at most ${LONGEST_LINE} characters`, () => {
+  expect(checks.longFiles(product, LONGEST_FILE, LONGEST_LINE)).toEqual([]);
+  expect(checks.longFiles(specs, LONGEST_SPEC, LONGEST_SPEC_LINE)).toEqual([]);
+});
+
+test(`functions have at most ${LONGEST_FUNCTION} lines`, () => {
+  expect(checks.longFunctions(product, LONGEST_FUNCTION)).toEqual([]);
+});
+
+test('every source file has an opening comment and a specific name', () => {
+  expect([...checks.missingHeaders(product), ...checks.vagueNames(product)]).toEqual([]);
+});
+
+test('every source path in the documentation exists', () => {
+  // The changelog describes earlier releases.
+  const pages = files.filter((path) => path.endsWith('.md') && path !== 'CHANGELOG.md');
+  expect(pages).toContain('ARCHITECTURE.md');
+  const texts = pages.map((path) => ({ path, text: read(path) }));
+  expect(checks.missingDocPaths(texts, files)).toEqual([]);
 });

@@ -1,0 +1,152 @@
+// The checks of specs/unit/tidy.spec.ts. Each returns one line for each violation, starting with the file's path.
+import { posix } from 'node:path';
+import type { Source } from './source.ts';
+
+export interface Page {
+  readonly path: string;
+  readonly text: string;
+}
+
+/** Restricts imports or references that match `pattern` to the files in `allowed`. */
+export interface Restriction {
+  readonly pattern: RegExp;
+  /** Path prefixes, or patterns for paths. */
+  readonly allowed: readonly (string | RegExp)[];
+  readonly why: string;
+  readonly allowsTypes?: boolean;
+}
+
+const isAllowed = (path: string, { allowed }: Restriction) =>
+  allowed.some((place) => (typeof place === 'string' ? path.startsWith(place) : place.test(path)));
+
+const isTypeScript = (path: string) => /\.tsx?$/.test(path);
+
+/** The index of the most specific layer that contains `path`, or -1. `a|b` is one layer of two folders. */
+function layerOf(path: string, layers: readonly string[]): number {
+  const matches = layers
+    .flatMap((layer, index) => layer.split('|').map((name) => ({ name, index })))
+    .filter(({ name }) => path === `${name}.ts` || path.startsWith(`${name}/`));
+  return matches.sort((a, b) => b.name.length - a.name.length)[0]?.index ?? -1;
+}
+
+/** Imports of a later layer, type imports included; files in no layer; and layers without files. */
+export function layerViolations(sources: readonly Source[], layers: readonly string[]): string[] {
+  const indexes = new Map(sources.map(({ path }) => [path, layerOf(path, layers)]));
+  const imports = sources.flatMap(({ path, imports }) => {
+    const own = indexes.get(path)!;
+    if (own < 0) return [`${path}: belongs to no layer`];
+    return imports
+      .filter(({ target }) => (indexes.get(target) ?? -1) > own)
+      .map(({ target, line }) => `${path}:${line}: imports ${target} from a later layer`);
+  });
+  const used = new Set(indexes.values());
+  return [
+    ...imports,
+    ...layers.filter((_, index) => !used.has(index)).map((name) => `${name}: has no files`),
+  ];
+}
+
+/** Files that no chain of imports from an entry point reaches, and entry points that do not exist. */
+export function deadFiles(sources: readonly Source[], entryPoints: readonly string[]): string[] {
+  const byPath = new Map(sources.map((source) => [source.path, source]));
+  const reached = new Set(entryPoints);
+  for (const path of reached) for (const { target } of byPath.get(path)?.imports ?? []) reached.add(target);
+  return [
+    ...entryPoints.filter((path) => !byPath.has(path)).map((path) => `${path}: no such entry point`),
+    ...sources
+      .filter(({ path }) => !reached.has(path))
+      .map(({ path }) => `${path}: no entry point imports it`),
+  ];
+}
+
+/** Import cycles among `sources`, type imports included. Reports at least one cycle if there is any. */
+export function importCycles(sources: readonly Source[]): string[] {
+  const unvisited = new Map(sources.map((source) => [source.path, source]));
+  const visit = (path: string, chain: readonly string[]): string[] => {
+    if (chain.includes(path)) return [[...chain.slice(chain.indexOf(path)), path].join(' -> ')];
+    const imports = unvisited.get(path)?.imports ?? [];
+    unvisited.delete(path);
+    return imports.flatMap(({ target }) => visit(target, [...chain, path]));
+  };
+  return sources.flatMap(({ path }) => visit(path, []));
+}
+
+export function restrictedImports(sources: readonly Source[], rules: readonly Restriction[]): string[] {
+  return rules.flatMap((rule) =>
+    sources
+      .filter(({ path }) => !isAllowed(path, rule))
+      .flatMap(({ path, imports }) =>
+        imports
+          .filter(({ target, typeOnly }) => rule.pattern.test(target) && !(typeOnly && rule.allowsTypes))
+          .map(({ target, line }) => `${path}:${line}: imports ${target}: ${rule.why}`),
+      ),
+  );
+}
+
+export function restrictedReferences(sources: readonly Source[], rules: readonly Restriction[]): string[] {
+  return rules.flatMap((rule) =>
+    sources
+      .filter(({ path }) => !isAllowed(path, rule))
+      .flatMap(({ path, references }) =>
+        references
+          .filter(({ name }) => rule.pattern.test(name))
+          .map(({ name, line }) => `${path}:${line}: uses ${name}: ${rule.why}`),
+      ),
+  );
+}
+
+export function longFunctions(sources: readonly Source[], maxLines: number): string[] {
+  return sources.flatMap(({ path, functions }) =>
+    functions
+      .filter(({ lines }) => lines > maxLines)
+      .map(({ line, lines }) => `${path}:${line}: function of ${lines} lines`),
+  );
+}
+
+export function longFiles(sources: readonly Source[], maxLines: number, maxColumns: number): string[] {
+  return sources.flatMap(({ path, text }) => {
+    const lines = text.trimEnd().split('\n');
+    const wide = lines.flatMap(({ length }, index) =>
+      length > maxColumns ? [`${path}:${index + 1}: line of ${length} characters`] : [],
+    );
+    return lines.length > maxLines ? [`${path}: file of ${lines.length} lines`, ...wide] : wide;
+  });
+}
+
+export function missingHeaders(sources: readonly Source[]): string[] {
+  return sources
+    .filter(({ text }) => !/^(#!.*\n)?(\/\/|\/\*\*?) \S/.test(text))
+    .map(({ path }) => `${path}: no opening comment`);
+}
+
+/** Files and folders whose names do not say what they contain. */
+export function vagueNames(sources: readonly Source[]): string[] {
+  return sources
+    .filter(({ path }) => /(^|[/-])(utils?|helpers?|common|misc)([./-]|$)/.test(path))
+    .map(({ path }) => `${path}: vague name`);
+}
+
+/**
+ * Paths in code spans that name no file or folder among `files`. A word is a path if it starts with a top-level folder
+ * or is a TypeScript file. The latter may omit leading folders. A spec may omit `.spec.ts`, as in a Jest filter.
+ */
+export function missingDocPaths(pages: readonly Page[], files: readonly string[]): string[] {
+  const known = new Set(files);
+  for (const path of known) known.add(posix.dirname(path));
+  const topFolders = new Set(files.filter((path) => path.includes('/')).map((path) => path.split('/')[0]));
+  const isMissing = (word: string, page: string): boolean => {
+    const path = word.replace(/\/$/, '');
+    if ([path, `${path}.spec.ts`, posix.join(posix.dirname(page), path)].some((one) => known.has(one)))
+      return false;
+    if (word.includes('/') && topFolders.has(word.split('/')[0])) return true;
+    // Guides also name files that the reader creates.
+    if (page.startsWith('docs/guides/')) return false;
+    return isTypeScript(path) && !files.some((file) => file.endsWith(`/${path}`));
+  };
+  return pages.flatMap(({ path, text }) =>
+    (text.replace(/^ *```[\s\S]*?^ *```/gm, '').match(/`[^`]+`/g) ?? [])
+      .flatMap((span) => span.slice(1, -1).split(/\s+/))
+      .filter((word) => /^\w[\w./-]*$/.test(word) && isMissing(word, path))
+      .map((word) => `${path}: names ${word}, which does not exist`),
+  );
+}

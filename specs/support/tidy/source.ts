@@ -1,0 +1,119 @@
+// Parses a TypeScript file into the facts that the checks in checks.ts need.
+import { posix } from 'node:path';
+import { parseSync } from '@swc/core';
+
+export interface Import {
+  /** A path from the repository root, or the name of a package. */
+  readonly target: string;
+  readonly typeOnly: boolean;
+  readonly line: number;
+}
+
+export interface Source {
+  readonly path: string;
+  readonly text: string;
+  /** Static and dynamic imports, re-exports and `import()` types. */
+  readonly imports: readonly Import[];
+  /** Functions, methods, constructors and accessors. */
+  readonly functions: readonly { readonly line: number; readonly lines: number }[];
+  /** Uses of names, in three forms: `Date.now`, `setTimeout()`, and `new Date()` if it has no arguments. */
+  readonly references: readonly { readonly name: string; readonly line: number }[];
+}
+
+/** The fields of swc's syntax nodes that are read here. */
+interface SyntaxNode {
+  readonly type?: string;
+  readonly span: { readonly start: number; readonly end: number };
+  readonly value?: string;
+  readonly typeOnly?: boolean;
+  readonly source?: SyntaxNode;
+  readonly argument?: SyntaxNode;
+  readonly callee?: SyntaxNode;
+  readonly arguments?: readonly { readonly expression: SyntaxNode }[];
+  readonly object?: SyntaxNode;
+  readonly property?: SyntaxNode;
+}
+
+const PACKAGE_ENTRIES = new Map([
+  ['troupe', 'index.ts'],
+  ['troupe/lab', 'lab/index.ts'],
+]);
+
+const FUNCTIONS = new Set([
+  'FunctionDeclaration',
+  'FunctionExpression',
+  'ArrowFunctionExpression',
+  'Constructor',
+  'ClassMethod',
+  'PrivateMethod',
+  'MethodProperty',
+  'GetterProperty',
+  'SetterProperty',
+]);
+
+export function parseSource(path: string, text: string): Source {
+  // swc counts bytes from an arbitrary base. ASCII makes bytes and characters agree, and `;` puts a token at the base.
+  const code = `;${text.replace(/^#!/, '//').replace(/[\u0080-\uffff]/g, '_')}`;
+  const module = parseSync(code, { syntax: 'typescript', tsx: path.endsWith('.tsx'), target: 'esnext' });
+  const lineAt = lineFinder(code, module.span.start);
+  const imports: Import[] = [];
+  const functions: Source['functions'][number][] = [];
+  const references: Source['references'][number][] = [];
+  walk(module, (node) => {
+    const specifier = specifierOf(node);
+    if (specifier !== undefined) {
+      const typeOnly = node.typeOnly === true || node.type === 'TsImportType';
+      imports.push({ target: resolveImport(path, specifier), typeOnly, line: lineAt(node.span.start) });
+    }
+    if (FUNCTIONS.has(node.type!)) {
+      const line = lineAt(node.span.start);
+      functions.push({ line, lines: lineAt(node.span.end - 1) - line + 1 });
+    }
+    const name = referenceOf(node);
+    if (name !== undefined) references.push({ name, line: lineAt(node.span.start) });
+  });
+  return { path, text, imports, functions, references };
+}
+
+function walk(value: object, visit: (node: SyntaxNode) => void): void {
+  if ('type' in value) visit(value as SyntaxNode);
+  for (const key in value) {
+    const child: unknown = value[key as keyof typeof value];
+    if (key !== 'span' && typeof child === 'object' && child !== null) walk(child, visit);
+  }
+}
+
+/** Returns a function that gives the line number of a position. */
+function lineFinder(code: string, base: number): (position: number) => number {
+  const ends = [...code.matchAll(/\n/g)].map(({ index }) => base + index);
+  return (position) => {
+    let [low, high] = [0, ends.length];
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (ends[middle]! < position) low = middle + 1;
+      else high = middle;
+    }
+    return low + 1;
+  };
+}
+
+function specifierOf({ type, source, argument, callee, arguments: args }: SyntaxNode): string | undefined {
+  const literal =
+    type === 'TsImportType' ? argument : callee?.type === 'Import' ? args?.[0]?.expression : source;
+  return literal?.type === 'StringLiteral' ? literal.value : undefined;
+}
+
+function resolveImport(importer: string, specifier: string): string {
+  if (specifier.startsWith('.')) return posix.join(posix.dirname(importer), specifier);
+  return PACKAGE_ENTRIES.get(specifier) ?? specifier;
+}
+
+function referenceOf({ type, object, property, callee, arguments: args }: SyntaxNode): string | undefined {
+  if (type === 'MemberExpression' && property?.type === 'Identifier') {
+    const owner = object?.type === 'MemberExpression' ? object.property : object;
+    return `${owner?.type === 'Identifier' ? owner.value : ''}.${property.value}`;
+  }
+  if (callee?.type !== 'Identifier') return undefined;
+  if (type === 'NewExpression') return args?.length ? undefined : `new ${callee.value}()`;
+  return `${callee.value}()`;
+}

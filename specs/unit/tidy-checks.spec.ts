@@ -1,0 +1,157 @@
+// Plants a violation for each check of tidy.spec.ts, next to similar code that is allowed.
+import * as checks from '../support/tidy/checks.ts';
+import { parseSource } from '../support/tidy/source.ts';
+
+const tree = (files: Record<string, string>) =>
+  Object.entries(files).map(([path, text]) => parseSource(path, text));
+
+describe('layers', () => {
+  const LAYERS = ['app/core', 'app', 'cli|bench'];
+  const VALID = {
+    'app/core/a.ts': '',
+    'app/b.ts': "import './core/a.ts';",
+    'cli/c.ts': "import '../app/b.ts';",
+  };
+
+  test('allows imports of earlier layers', () => {
+    expect(checks.layerViolations(tree(VALID), LAYERS)).toEqual([]);
+  });
+
+  test.each([
+    "import { b } from '../b.ts';",
+    "import type { B } from '../b.ts';",
+    "export * from '../b.ts';",
+    "export { b } from '../b.ts';",
+    "const load = () => import('../b.ts');",
+    "type B = import('../b.ts').B;",
+  ])('reports a later layer in %s', (code) => {
+    expect(checks.layerViolations(tree({ ...VALID, 'app/core/a.ts': code }), LAYERS)).toEqual([
+      'app/core/a.ts:1: imports app/b.ts from a later layer',
+    ]);
+  });
+
+  test('resolves the name of the package', () => {
+    const sources = tree({ 'app/a.ts': "import 'troupe';", 'index.ts': '' });
+    expect(checks.layerViolations(sources, ['app', 'index'])).toEqual([
+      'app/a.ts:1: imports index.ts from a later layer',
+    ]);
+  });
+
+  test('reports a folder that is not listed, and a listed folder that does not exist', () => {
+    expect(checks.layerViolations(tree({ ...VALID, 'new/d.ts': '' }), [...LAYERS, 'old'])).toEqual([
+      'new/d.ts: belongs to no layer',
+      'old: has no files',
+    ]);
+  });
+});
+
+describe('dead files', () => {
+  test('reports a file that only comments and strings name', () => {
+    const main = `import './used.ts';\n// import './status.ts';\nconst text = "from './status.ts'";`;
+    const sources = tree({
+      'main.ts': main,
+      'used.ts': "import('./lazy.ts');",
+      'lazy.ts': '',
+      'status.ts': '',
+    });
+    expect(checks.deadFiles(sources, ['main.ts'])).toEqual(['status.ts: no entry point imports it']);
+  });
+
+  test('reports files that import only each other, and a missing entry point', () => {
+    const sources = tree({ 'a.ts': "import './b.ts';", 'b.ts': "import './a.ts';" });
+    expect(checks.deadFiles(sources, ['main.ts'])).toEqual([
+      'main.ts: no such entry point',
+      'a.ts: no entry point imports it',
+      'b.ts: no entry point imports it',
+    ]);
+  });
+});
+
+test('reports an import cycle through a type, but not a shared dependency', () => {
+  const files = { 'a.ts': "import './b.ts'; import './c.ts';", 'b.ts': "import './c.ts';", 'c.ts': '' };
+  expect(checks.importCycles(tree(files))).toEqual([]);
+  expect(checks.importCycles(tree({ ...files, 'c.ts': "import type { B } from './b.ts';" }))).toEqual([
+    'b.ts -> c.ts -> b.ts',
+  ]);
+});
+
+test('reports a restricted import outside the allowed files', () => {
+  const rule = { pattern: /^xstate$/, allowed: ['kernel/', /machine\.ts$/], why: 'no' };
+  const code = "import {\n  setup,\n} from 'xstate';";
+  const types = "import type { Actor } from 'xstate';";
+  const sources = tree({ 'kernel/a.ts': code, 'pod/machine.ts': code, 'pod/b.ts': code, 'pod/c.ts': types });
+  expect(checks.restrictedImports(sources, [{ ...rule, allowsTypes: true }])).toEqual([
+    'pod/b.ts:1: imports xstate: no',
+  ]);
+  expect(checks.restrictedImports(sources, [rule])).toHaveLength(2);
+});
+
+test.each([
+  ['Date.now()', 'Date.now'],
+  ['globalThis.Date.now()', 'Date.now'],
+  ['new Date()', 'new Date()'],
+  ['setTimeout(run, 1)', 'setTimeout()'],
+  ["process.stdout.write('')", 'process.stdout'],
+  ["test.skip.each([])('', run)", 'test.skip'],
+])('reports %s in code, but not in a comment, a string or an allowed file', (code, name) => {
+  const pattern = /^(Date\.now|new Date\(\)|setTimeout\(\)|process\.stdout|test\.skip)$/;
+  const text = `// ${code}\nconst text = "${code}", epoch = new Date(0);\n${code};`;
+  const sources = tree({ 'a.ts': text, 'real/a.ts': text });
+  expect(checks.restrictedReferences(sources, [{ pattern, allowed: ['real/'], why: 'no' }])).toEqual([
+    `a.ts:3: uses ${name}: no`,
+  ]);
+});
+
+test.each([
+  'function f(\na: number,\n): void {\n}',
+  'export default function () {\n\n\n}',
+  'const f = async <T>(\na: T,\n) => {\n};',
+  'const f = () => [\n1,\n2,\n];',
+  'run(function* () {\n\n\n});',
+  'class A { constructor() {\n\n\n} }',
+  'class A { m() {\n\n\n} }',
+  'class A { #m() {\n\n\n} }',
+  'const a = { m() {\n\n\n} };',
+  'const a = { get m() {\n\n\nreturn 1; } };',
+])('measures the function in %j', (code) => {
+  const sources = tree({ 'a.ts': `// ${'→😀'.repeat(20)}\n${code}\n\nrun();\n` });
+  expect(checks.longFunctions(sources, 3)).toEqual(['a.ts:2: function of 4 lines']);
+  expect(checks.longFunctions(sources, 4)).toEqual([]);
+});
+
+test('reports long files and long lines', () => {
+  const sources = tree({ 'fits.ts': 'abc;\nabc;\n', 'long.ts': 'a;\nb;\nc;\n', 'wide.ts': 'a;\nabcd;\n' });
+  expect(checks.longFiles(sources, 2, 4)).toEqual([
+    'long.ts: file of 3 lines',
+    'wide.ts:2: line of 5 characters',
+  ]);
+});
+
+test('reports a file without an opening comment', () => {
+  const sources = tree({ 'a.ts': '#!/usr/bin/env node\n// Runs.\n', 'b.ts': 'run();\n// Runs.\n' });
+  expect(checks.missingHeaders(sources)).toEqual(['b.ts: no opening comment']);
+});
+
+test('reports vague names, but not "handler" or "manager"', () => {
+  const sources = tree({
+    'pod-utils.ts': '',
+    'common/a.ts': '',
+    'watch-handler.ts': '',
+    'field-manager.ts': '',
+  });
+  expect(checks.vagueNames(sources)).toEqual(['pod-utils.ts: vague name', 'common/a.ts: vague name']);
+});
+
+describe('paths in the documentation', () => {
+  const FILES = ['actors/pod/machine.ts', 'specs/unit/pod.spec.ts'];
+  const missingIn = (text: string) => checks.missingDocPaths([{ path: 'docs/a.md', text }], FILES);
+
+  test('allows files, folders, Jest filters and words that are not paths', () => {
+    const text = '`actors/pod/machine.ts` `actors/pod/` `pod/machine.ts` `npx jest specs/unit/pod` `apps/v1`';
+    expect(missingIn(text)).toEqual([]);
+  });
+
+  test.each(['actors/pod/gone.ts', 'actors/gone/', 'specs/unit/gone', 'gone.ts'])('reports %s', (path) => {
+    expect(missingIn(`Run \`cat ${path}\`.`)).toEqual([`docs/a.md: names ${path}, which does not exist`]);
+  });
+});
