@@ -87,6 +87,7 @@ function systemUser({ creds, system }: Context, natsDirectory: string | undefine
   const places = [natsDirectory, creds && dirname(creds)].filter((place) => place !== undefined);
   const own = places.map(systemCreds).find((path) => path !== undefined);
   if (own !== undefined) return { creds: own };
+  // COMPAT(0.1.0): supports hosts that joined without a system credential.
   // A host that joined before there was one gets it there with its next renewal.
   return system ?? (creds === undefined ? undefined : { creds: systemCredsBeside(creds) });
 }

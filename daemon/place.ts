@@ -105,6 +105,7 @@ export interface Plan {
   };
   /** Set if a program runs this cluster with `startCluster`. The plan then only serves `troupe down`. */
   readonly embedded?: true;
+  // COMPAT(0.1.0): optional because stored plans can lack it.
   /** The flags that the next start inherits, as typed; absent in plans of earlier releases. */
   readonly flags?: Readonly<Record<string, string | boolean | readonly string[]>>;
   /** Of the pod network, and of the pods' control groups. */

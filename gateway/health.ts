@@ -31,6 +31,7 @@ async function probe({ door }: Client): Promise<Checks> {
     const reply = await bus.request(subject, new Uint8Array(), { timeoutMs: READINESS_MS + 1_000 });
     readiness = answerOf(reply) as Readiness;
   } catch (error) {
+    // COMPAT(0.2.0): tolerates hosts without the readiness request.
     // During an upgrade: an older host serves requests, but cannot report on them.
     if (hasCode(error, 'BAD_REQUEST')) readiness = { quorum: true, view: true };
   }

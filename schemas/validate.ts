@@ -84,6 +84,7 @@ export function checkDecoded(
   return E.right({ object: complete, warnings });
 }
 
+// COMPAT(0.1.0): also serves every later release that lacks a validation rule.
 /** An object that was stored before a rule existed must stay editable, and its finalizers removable. */
 function hadErrors(stored: KubeObject, kind: Kind, findings: Findings): boolean {
   if (kind.jsonSchema) return false;

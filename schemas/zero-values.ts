@@ -31,6 +31,7 @@ export function withoutZeroValues<T>(value: T, type: GoType): T {
   return canonical(value, rulesOf(type)) as T;
 }
 
+// COMPAT(0.1.0): keeps the zero values of stored objects.
 /**
  * Where a field is zero in both objects, gives `decoded` the spelling of `stored`. An update then does not count as a
  * change, alter a template's hash or touch an immutable field, even if Troupe 0.1.0 stored `hostNetwork: false`.
@@ -102,6 +103,7 @@ function compile(shape: AnyShape, message: string, messages: Messages | undefine
     const field = shape.optional[name] ?? shape.required[name];
     if (!field) continue;
     if (field instanceof ScalarShape && field.values && name in shape.optional) {
+      // COMPAT(0.1.0): accepts an empty string for an optional enum.
       // Kubernetes rejects "" in a pointer to an enum. Troupe 0.1.0 accepted it, so it means absence.
       rules.set(name, { isPointer: false, isOmitted: true, fields: undefined });
       continue;

@@ -43,6 +43,7 @@ const drain: PerformEffect = async (_params, scope) => {
   return undefined;
 };
 
+// COMPAT(0.1.0): adds the name label to stored namespaces.
 /** For a namespace that was stored before the label became a default. */
 function addNameLabel(name: string): Write {
   const key = keyOf({ plural: namespaceKind.plural, namespace: '', name });

@@ -6,6 +6,7 @@ import { DEFAULT_ACCOUNT } from '../../schemas/service-account.ts';
 import { accountOf, splitAutomount } from '../access/service-account/automount.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';
 
+// COMPAT(0.1.0): keeps the token volume out of the pod spec that agents receive.
 /** The token volume is a separate field: simulated nodes skip it, and agents of 0.1.0 would refuse the pod. */
 export function runOrder({ object, fence }: EffectScope<Pod>): object {
   const split = splitAutomount(object.spec!);

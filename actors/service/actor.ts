@@ -26,6 +26,7 @@ export function serviceActor(ranges: ServiceRanges): ActorDefinition {
     watches: WATCHES,
     needsReconcile,
     observe: observeService(ranges.network),
+    // COMPAT(0.1.0): converts the state names of stored records.
     upgrades: [
       renameStates<ServiceContext>({
         up: { present: (context) => (isPending(context) ? 'pending' : 'active') },

@@ -1,6 +1,7 @@
 // Recovers the flags from a plan that was written before plans stored them. New flags need no entry here.
 import type { Plan } from '../../daemon/place.ts';
 
+// COMPAT(0.1.0): this file reads plans without `flags`.
 export function legacyFlags(plan: Plan): NonNullable<Plan['flags']> {
   const { limits, liveness, services, imageThresholds, proxy } = plan;
   const mirrors = Object.entries(plan.registryMirrors ?? {}).map(([name, url]) => `${name}=${url}`);

@@ -47,6 +47,7 @@ export interface MergedFlags<Flags> {
 }
 
 export function mergeFlags<Flags extends ForgetFlags>(given: Flags, former?: Plan): MergedFlags<Flags> {
+  // COMPAT(0.1.0): reads plans without `flags`.
   const before = former ? (former.flags ?? legacyFlags(former)) : {};
   const kept = Object.entries(before).filter(([name]) => !(name in given || given.forget?.includes(name)));
   const flags = { ...Object.fromEntries(kept), ...given };

@@ -39,6 +39,7 @@ export async function keepCredential(options: RenewalOptions): Promise<void> {
     try {
       const dueMs = untilDue(creds, clock.now());
       if (dueMs === undefined) return;
+      // COMPAT(0.1.0): supports hosts that joined without a system credential.
       // A host that joined before there were two credentials asks for the other at once.
       const lacksOne = member.role === 'host' && !existsSync(systemCredsBeside(creds));
       if (dueMs <= 0 || lacksOne) {

@@ -28,6 +28,7 @@ export interface Password {
 /** What is remembered between starts. */
 export interface Remembered {
   readonly port: number;
+  // COMPAT(0.1.0): missing in state from builds before this release.
   /** Where it listens; of servers from before, loopback. */
   readonly host?: string;
   /** Of a server that knows passwords. */

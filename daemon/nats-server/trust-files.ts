@@ -123,6 +123,7 @@ async function writeCreds(path: string, jwtFor: (publicKey: string) => Promise<s
   writePrivate(path, credsText(await jwtFor(publicKey), seed));
 }
 
+// COMPAT(0.1.0): moves the store of builds before this release.
 /** What a server stored when it knew no accounts becomes the cluster's. */
 function moveStore({ store }: Paths, account: string): void {
   const at = (name: string) => join(store, 'jetstream', name);

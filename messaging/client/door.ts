@@ -19,6 +19,7 @@ export interface TypedPatch {
   /** A media type, such as `application/json-patch+json`. */
   readonly type: string;
   readonly options?: object;
+  // COMPAT(0.2.0): accepted and ignored.
   /** @deprecated A patch is applied in the actor's turn, so it needs only one attempt. */
   readonly attempts?: number;
 }

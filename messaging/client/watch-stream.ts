@@ -36,6 +36,7 @@ export function watchStream(
   return decodedStream(requester, id, criteria, false, eventOf);
 }
 
+// COMPAT(0.1.0): also accepts single events from hosts that do not batch.
 /** Like {@link watchStream}, but in batches. Bookmarks, and all events of an older host, come one by one. */
 export function batchStream(
   requester: Requester,

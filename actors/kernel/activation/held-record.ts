@@ -223,5 +223,6 @@ function outcomesIn(
   record: ActorRecord | undefined,
 ): Outcomes | undefined {
   const { requests, outcomes } = record?.actor ?? { requests: undefined, ...decodeTombstone(value) };
+  // COMPAT(0.2.0): reads records that have `requests` instead of `outcomes`.
   return requests ? fromRequestIds(requests, revision, createdAt) : committed(outcomes, revision);
 }

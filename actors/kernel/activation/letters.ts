@@ -25,6 +25,7 @@ export function mailOf(
   const { headers } = message;
   const timeoutMs = numberOf(headers[HEADER.timeout]);
   const [event, from, options] = [eventOf(message), senderOf(headers), optionsOf(headers)];
+  // COMPAT(0.2.0): accepts writes without a session header.
   // Hosts of older releases send writes without a session.
   const isWrite = (from === 'api' || isVerb(event)) && !asksDryRun(options);
   return {

@@ -26,6 +26,7 @@ export function pageBytes(bus: { readonly maxPayloadBytes: number }): number {
 export interface Position {
   /** The last key of the previous page. */
   readonly after: string;
+  // COMPAT(0.1.0): accepts `continue` tokens without a revision.
   /** Absent in the tokens of older hosts. */
   readonly revision: number | undefined;
 }

@@ -57,6 +57,7 @@ export async function write(
   checkKindSize(address, message.data.length);
   const given = decode(message.data);
   checkDepth(given);
+  // COMPAT(0.1.0): copies `dryRun` from the body to the options.
   // A host of an older release, which may own the object, reads dryRun from the options only.
   const deletion = verb === 'delete' ? { dryRun: deleteOptionsOf(given, options).dryRun } : {};
   const id = idOf(message.headers);
@@ -66,6 +67,7 @@ export async function write(
     addressed;
   const custom = definition.kind.versions && { version: kind.apiVersion, mustHandle: verb === 'ask' };
   const target = { plural, namespace, name };
+  // COMPAT(0.2.0): sends typed patches in a separate field.
   // A host of an older release would take the `body` of any patch for a merge patch.
   const payload = options.patchType ? { patch: body } : { body };
   const event = EVENT_VERBS.includes(verb)

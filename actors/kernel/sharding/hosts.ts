@@ -27,6 +27,7 @@ interface Beat extends Life {
   /** `serving`: takes shards; `leaving`: keeps what it holds until that is handed over; `gone`; `deaf`: may not act. */
   readonly state: 'serving' | 'leaving' | 'gone' | 'deaf';
   readonly reads: Readable;
+  // COMPAT(0.1.0): optional in a mixed-version cluster.
   /** The shards that it holds; older hosts do not say. */
   readonly holds?: readonly number[];
 }

@@ -127,6 +127,7 @@ export function outcomeOf(
   return value === undefined ? undefined : { revision: Math.abs(value), isRefusal: value < 0 };
 }
 
+// COMPAT(0.2.0): converts stored request IDs to outcomes.
 /** The table of a record from before there were tables, which lists the IDs of its last requests. */
 export function fromRequestIds(ids: readonly string[], revision: number, storedAtMs: number): Outcomes {
   const { until } = requestEntry('key', '', storedAtMs);

@@ -39,6 +39,7 @@ export interface ActorState {
   readonly traceparent?: string;
   /** What became of recent requests. */
   readonly outcomes?: Outcomes;
+  // COMPAT(0.2.0): stored field that `outcomes` replaces.
   /** @deprecated Only read: the IDs of the last requests, in a record that has no `outcomes`. */
   readonly requests?: readonly string[];
   /** The highest revision that each sender of fenced messages has spoken from. */

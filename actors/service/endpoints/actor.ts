@@ -12,6 +12,7 @@ export const Endpoints = defineKind({
   machine: endpointsMachine,
   watches: WATCHES,
   observe: observeBackends,
+  // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [
     renameStates({
       up: { present: stateFor },

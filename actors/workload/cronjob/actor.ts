@@ -19,6 +19,7 @@ export const CronJob = defineKind({
   events: CronTold,
   owns: [{ kind: jobKind, summary: jobSummary }],
   observe: observeJobs,
+  // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [
     renameStates({
       up: { working: 'syncing', resting: stateFor },

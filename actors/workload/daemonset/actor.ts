@@ -27,6 +27,7 @@ export const DaemonSet = defineKind({
   owns: OWNS,
   watches: [adoption.orphans, nodeChanges],
   observe: observePods,
+  // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [upkeepUpgrade(strategy)],
   effects: { createPods: make, deletePods: end },
   status: (state: State) => daemonStatus(state),

@@ -19,6 +19,7 @@ export const Deployment = defineKind({
   owns: [{ kind: replicaSetKind, summary: setSummary }],
   watches: [adoption.orphans],
   observe: observeSets,
+  // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [
     renameStates({
       up: { working: 'scaling', resting: stateFor },

@@ -17,6 +17,7 @@ export const Job = defineKind({
   events: JobTold,
   owns: [{ kind: podKind, summary: podSummary }],
   observe: observePods,
+  // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [
     renameStates({
       up: { working: 'scaling', resting: stateFor },

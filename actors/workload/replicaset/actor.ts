@@ -44,6 +44,7 @@ export const ReplicaSet = defineKind({
   schema: replicaSetKind,
   status: setStatus,
   checkLimits: limitReplicas(replicaSetKind),
+  // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [
     renameStates({
       up: { working: 'scaling', resting: stateFor },

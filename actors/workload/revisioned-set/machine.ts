@@ -37,6 +37,7 @@ function statesOf(strategy: Strategy) {
   ]);
 }
 
+// COMPAT(0.1.0): converts the state names of stored records.
 export function upkeepUpgrade(strategy: Strategy): RecordUpgrade {
   return renameStates<UpkeepContext>({
     up: { working: 'scaling', resting: statesOf(strategy).stateFor },

@@ -20,6 +20,7 @@ export const StatefulSet = defineKind({
   owns: OWNS,
   watches: [adoption.orphans],
   observe: observePods,
+  // COMPAT(0.1.0): converts the state names of stored records.
   upgrades: [upkeepUpgrade(strategy)],
   effects: statefulEffects,
   status: (state: State) => statefulStatus(state),
