@@ -121,7 +121,12 @@ const SPEC_PROGRAMS = [
 const RESTRICTED_IMPORTS: readonly checks.Restriction[] = [
   {
     pattern: /^xstate$/,
-    allowed: [/machine\.ts$/, /^actors\/kernel\/\w+\/(step|passive)\.ts$/, 'examples/'],
+    allowed: [
+      /machine\.ts$/,
+      /^actors\/kernel\/\w+\/(step|passive)\.ts$/,
+      'actors/pod/deadlines.ts',
+      'examples/',
+    ],
     allowsTypes: true,
     why: 'only machines and the code that steps them use xstate',
   },
