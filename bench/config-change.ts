@@ -16,7 +16,7 @@ export async function configChange(): Promise<Figure[]> {
       kind: 'ConfigMap',
       metadata: { name: 'live' },
       data: { value, other },
-    } as never);
+    });
   await write('0', '');
   const pod = realPod('reader', { volumeMounts: [{ name: 'live', mountPath: '/live' }] });
   await client.create({

@@ -129,7 +129,7 @@ class Writing {
       kind: 'ConfigMap',
       metadata,
       data: { value: String(value) },
-    } as never);
+    });
     const now = performance.now();
     this.longestMs = Math.max(this.longestMs, now - this.acknowledgedAt);
     this.acknowledgedAt = now;
@@ -185,7 +185,7 @@ async function infoOf({ bus }: World, bucket: string): Promise<StreamCluster | u
   try {
     const subject = `$JS.API.STREAM.INFO.KV_${bucket}`;
     const { data } = await bus.request(subject, new Uint8Array(0), { timeoutMs: 500 });
-    return (decode(data) as { cluster?: object }).cluster as never;
+    return (decode(data) as { cluster?: object }).cluster;
   } catch (error) {
     if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return undefined;
     throw error;

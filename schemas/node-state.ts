@@ -1,7 +1,7 @@
 // Reads a Node's taints and readiness.
 
 import { findCondition } from './conditions.ts';
-import type { KubeObject } from './object.ts';
+import type { Node } from './node.ts';
 import type { Taint } from './pod/affinity.ts';
 
 export interface NodeConditionState {
@@ -9,13 +9,8 @@ export interface NodeConditionState {
   readonly status: string;
 }
 
-export interface NodeTaintSpec {
-  readonly taints?: readonly Taint[];
-  readonly unschedulable?: boolean;
-}
-
-export function taintsIn({ spec }: Pick<KubeObject, 'spec'>): readonly Taint[] {
-  return (spec as NodeTaintSpec | undefined)?.taints ?? [];
+export function taintsIn({ spec }: Pick<Node, 'spec'>): readonly Taint[] {
+  return spec?.taints ?? [];
 }
 
 /** Those that drive pods away. */

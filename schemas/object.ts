@@ -126,5 +126,5 @@ export function objectOf<S, St>(kind: string, apiVersion: string, spec: Shape<S>
       spec,
     },
     status === undefined ? {} : { status },
-  ) as unknown as Shape<KubeObject<S, St>>;
+  ) as Shape<KubeObject<S, St>>;
 }

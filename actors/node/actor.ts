@@ -31,7 +31,7 @@ export function nodeActor(podNetwork: string, limits: LivenessLimits = LIVENESS)
     status: nodeStatus,
     checkStatus: checkNodeStatus,
     answer: (event, _before, after) =>
-      event.type === 'node.claim' ? answerClaim(event as unknown as NodeClaim, after as Held) : undefined,
+      event.type === 'node.claim' ? answerClaim(event as NodeClaim, after as Held) : undefined,
   });
 }
 

@@ -2,12 +2,13 @@
 // Every host works out the same queue from its view, and only the host that holds the Node at its head acts; the next
 // one's turn comes when the view shows the former's taint. So two hosts are no faster than one, and a view that lags
 // makes them slower. Time is measured where news arrives, never by comparing clocks.
+
 import { findCondition } from '../../schemas/conditions.ts';
+import type { Node } from '../../schemas/node.ts';
 import { readinessIn } from '../../schemas/node-state.ts';
 import type { SourceHost } from '../kernel/dispatch/watch.ts';
 import type { Change } from '../kernel/store/view-entry.ts';
 import type { NodeContext } from './machine.ts';
-import type { Condition } from './status.ts';
 import { type BrakeLimits, type Health, isAllDark, nextOf, paceOf, zoneOf, zonesOf } from './zones.ts';
 
 /** States of a Node actor. */
@@ -62,7 +63,7 @@ export class Brake {
     return due;
   }
 
-  private take({ key, now }: Change): void {
+  private take({ key, now }: Change<Node>): void {
     const before = this.nodes.get(key);
     if (before && !before.isReady) this.unready -= 1;
     // One that its agent has not described yet is no machine whose silence says anything.
@@ -72,11 +73,11 @@ export class Brake {
     }
     const at = this.host.world.clock.monotonic();
     const { object, actor } = now.record;
-    const { conditions = [] } = (object.status ?? {}) as { conditions?: readonly Condition[] };
+    const { conditions = [] } = object.status ?? {};
     const { isEvicting = false, evictedAt } = actor.context as Partial<NodeContext>;
     const isReady = readinessIn(conditions) === 'True';
     const zone = zoneOf(object);
-    const ready = findCondition(conditions, 'Ready') as { lastTransitionTime?: string } | undefined;
+    const ready = findCondition(conditions, 'Ready');
     const turnedAt = before?.isReady === isReady ? before.turnedAt : at;
     this.nodes.set(key, {
       key,

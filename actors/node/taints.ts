@@ -1,11 +1,7 @@
 // The taints that Troupe itself puts on a node, worked out from its conditions as Kubernetes' node controllers do it:
 // NoSchedule at once, NoExecute when the brake allows it. Those of users stay as they are. Pure.
-import {
-  type NodeConditionState,
-  type NodeTaintSpec,
-  readinessIn,
-  taintsIn,
-} from '../../schemas/node-state.ts';
+import type { Node } from '../../schemas/node.ts';
+import { type NodeConditionState, readinessIn, taintsIn } from '../../schemas/node-state.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Taint } from '../../schemas/pod/affinity.ts';
 import { timestamp } from '../../schemas/time.ts';
@@ -31,7 +27,7 @@ const OWN: ReadonlySet<string> = new Set([
 
 /** The node with the taints its conditions ask for; the same object when it has them already. */
 export function withTaints(
-  node: KubeObject,
+  node: Node,
   conditions: readonly NodeConditionState[],
   isEvicting: boolean,
   at: number,
@@ -43,15 +39,11 @@ export function withTaints(
   });
   const taints = [...present.filter(({ key }) => !OWN.has(key)), ...own];
   if (taints.length === present.length && taints.every((taint) => present.includes(taint))) return node;
-  const { taints: _before, ...spec } = (node.spec ?? {}) as NodeTaintSpec;
+  const { taints: _before, ...spec } = node.spec ?? {};
   return { ...node, spec: taints.length > 0 ? { ...spec, taints } : spec };
 }
 
-function ownTaints(
-  node: KubeObject,
-  conditions: readonly NodeConditionState[],
-  isEvicting: boolean,
-): Taint[] {
+function ownTaints(node: Node, conditions: readonly NodeConditionState[], isEvicting: boolean): Taint[] {
   const taints: Taint[] = [];
   const readiness = readinessIn(conditions);
   if (readiness !== 'True') {
@@ -63,7 +55,7 @@ function ownTaints(
     const key = PRESSURES[type];
     if (key !== undefined && status === 'True') taints.push({ key, effect: 'NoSchedule' });
   }
-  const { unschedulable } = (node.spec ?? {}) as NodeTaintSpec;
+  const { unschedulable } = node.spec ?? {};
   if (unschedulable) taints.push({ key: UNSCHEDULABLE, effect: 'NoSchedule' });
   return taints;
 }

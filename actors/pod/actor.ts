@@ -26,7 +26,7 @@ export const Pod = defineKind({
   status: podStatus,
   answer: (event, record) =>
     event.type === 'node.reported'
-      ? answerReport(event as unknown as NodeReported, record as ActorRecord<PodObject>)
+      ? answerReport(event as NodeReported, record as ActorRecord<PodObject>)
       : undefined,
   absent: (event) => {
     if (event.type !== 'node.reported') throw new TroupeError('NOT_FOUND', 'no such pod');

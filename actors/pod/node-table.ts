@@ -179,7 +179,7 @@ export class NodeTable implements Scene {
     for (const listener of this.listeners) listener(stir);
   }
 
-  private takeNominated(key: string, record: ActorRecord | undefined, revision: number): void {
+  private takeNominated(key: string, record: ActorRecord<Pod> | undefined, revision: number): void {
     const { victims } = (record?.actor.context ?? {}) as Partial<PodContext>;
     const pod = record && isNominated(record.object) ? wantedOf(record.object) : undefined;
     const nodes = this.nominations.take(key, pod && nominatedOf(key, pod, victims, revision), revision);

@@ -30,7 +30,7 @@ export function describePod(page: Page, pod: Pod, events: readonly Event[] | und
   }
   describeContainers(page, 'Containers', containers, status.containerStatuses, pod);
   if (ephemeralContainers.length > 0) {
-    const own = ephemeralContainers as unknown as Container[];
+    const own = ephemeralContainers as Container[];
     describeContainers(page, 'Ephemeral Containers', own, status.ephemeralContainerStatuses, pod);
   }
   describeConditions(page, pod);

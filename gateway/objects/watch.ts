@@ -122,7 +122,7 @@ async function* existing(
 }
 
 function bookmark({ kind, apiVersion }: Kind, resourceVersion: string, annotations: Record<string, string>) {
-  const metadata = { resourceVersion, annotations } as unknown as KubeObject['metadata'];
+  const metadata = { resourceVersion, annotations } as KubeObject['metadata'];
   return { type: 'BOOKMARK' as const, object: { kind, apiVersion, metadata } };
 }
 

@@ -40,7 +40,7 @@ export class RecordedSource implements Source {
     this.#changes = groupBy(changes, ({ key }) => [key]);
     const crds = changes.flatMap(({ object }) => (object?.kind === definitionKind.kind ? [object] : []));
     const custom = [...definitions.map(({ crd }) => crd!), ...crds].flatMap(
-      (crd) => customKind(crd as never).versions!,
+      (crd) => customKind(crd).versions!,
     );
     this.#kinds = new KindTable([...SERVED_KINDS, ...custom.map((kind) => ({ ...kind, revision: 0 }))]);
     this.#messages = messagesIn(events, this.#kinds);

@@ -45,7 +45,7 @@ export function patchTypeOf(contentType: string): PatchType {
  */
 export function patched(current: KubeObject, patch: unknown, contentType: string): KubeObject {
   const result = PATCHES[patchTypeOf(contentType)](current, patch);
-  if (isPlainObject(result) && isPlainObject(result.metadata)) return result as unknown as KubeObject;
+  if (isPlainObject(result) && isPlainObject(result.metadata)) return result as KubeObject;
   throw new TroupeError('INVALID', 'the result of the patch is not an object with metadata');
 }
 

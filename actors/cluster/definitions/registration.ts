@@ -19,7 +19,7 @@ export function registerCustomKinds(host: Caller & Pick<Host, 'registry' | 'host
     const plural = storagePlural(idOfKey(key).name);
     // The host of a user's kind has the definition with the machine.
     if (plural === hostedKind) return;
-    if (now) registry.set(definitionFor(now.record.object as CustomResourceDefinition, now.revision, host));
+    if (now) registry.set(definitionFor(now.record.object, now.revision, host));
     else registry.delete(plural);
   });
 }

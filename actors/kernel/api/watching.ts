@@ -246,5 +246,5 @@ async function isGone({ kind, view, message, bus }: WatchRequest, headers: Heade
 function bookmark(kind: Kind, revision: number, initial: boolean): KubeObject {
   const annotations = initial ? { 'k8s.io/initial-events-end': 'true' } : undefined;
   const metadata = { resourceVersion: String(revision), ...(annotations && { annotations }) };
-  return { kind: kind.kind, apiVersion: kind.apiVersion, metadata } as unknown as KubeObject;
+  return { kind: kind.kind, apiVersion: kind.apiVersion, metadata } as KubeObject;
 }

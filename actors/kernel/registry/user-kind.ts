@@ -142,7 +142,7 @@ export function fromUserOptions(options: Options) {
     checkStep: stepCheck(effects.map(([name]) => name)),
     events,
     effects: Object.fromEntries(effects),
-    status: (state: State) => status({ ...state, object: state.context.object } as never),
+    status: (state: State) => status({ ...state, object: state.context.object }),
     observe: owns.length + watches.length > 0 ? observeRelated(owns, watches) : undefined,
     owns,
     watches,

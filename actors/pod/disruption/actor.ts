@@ -19,7 +19,7 @@ export const PodDisruptionBudget = defineKind({
   answer: (event, record) => {
     if (event.type !== 'budget.claim') return undefined;
     const { free: _free, ...answer } = verdictOn(
-      event as unknown as BudgetClaim,
+      event as BudgetClaim,
       stateOf(record).context as BudgetContext,
     );
     return answer satisfies ClaimAnswer;

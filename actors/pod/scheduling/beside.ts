@@ -26,7 +26,7 @@ function isAmong(repelled: readonly RepelledPods[], { namespace, labels }: Besid
   return repelled.some(
     ({ namespaces, requirements }) =>
       namespaces.includes(namespace) &&
-      matches({ requirements: requirements as unknown as readonly Requirement[] }, labels),
+      matches({ requirements: requirements as readonly Requirement[] }, labels),
   );
 }
 

@@ -23,9 +23,9 @@ export const admitGrowth: Claim = async ({ before, after, view, bucket }) => {
   const [was, is] = [before, after].map((claim) => (claim as VolumeClaim | undefined)?.spec);
   const [former, size] = [was, is].map((spec) => spec?.resources?.requests?.storage ?? '0');
   if (!before || compareQuantities(size!, former!) <= 0) return undefined;
-  const id = { plural: 'storageclasses', namespace: '', name: is?.storageClassName ?? '' };
+  const id = { plural: 'storageclasses' as const, namespace: '', name: is?.storageClassName ?? '' };
   const found = id.name === '' ? undefined : (view.get(keyOf(id)) ?? (await readKept(bucket, id)));
-  if ((found?.record.object as StorageClass | undefined)?.allowVolumeExpansion) return undefined;
+  if (found?.record.object.allowVolumeExpansion) return undefined;
   const why =
     'only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must';
   const { name } = after.metadata;

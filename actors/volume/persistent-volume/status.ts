@@ -25,10 +25,14 @@ export function answerOfVolume(event: AnyEventObject, { object, actor }: ActorRe
   if (event.type === 'volume.claim') {
     // One that is given up may name its former claim still.
     const isGivenUp = !Object.hasOwn(PHASES, String(actor.value));
-    return claimAnswer(event as never, object, isGivenUp ? undefined : (after.object ?? object));
+    return claimAnswer(
+      event as Extract<VolumeEvent, { type: 'volume.claim' }>,
+      object,
+      isGivenUp ? undefined : (after.object ?? object),
+    );
   }
   if (event.type !== 'volume.attach') return undefined;
-  return attachAnswer(event as never, { object, ...actor.context } as VolumeContext, after);
+  return attachAnswer(event as VolumeAttach, { object, ...actor.context } as VolumeContext, after);
 }
 
 function claimAnswer(

@@ -4,7 +4,7 @@ import type { AnyEventObject } from 'xstate';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import type { ActorRecord } from '../../kernel/store/record.ts';
-import type { ContentClaimAnswer } from './events.ts';
+import type { ContentClaimAnswer, ContentEvent } from './events.ts';
 import { type ContentContext, refusalFor, specOf } from './machine.ts';
 
 const NANOS = 1e6;
@@ -27,6 +27,8 @@ export function answerOfContent(event: AnyEventObject, record: ActorRecord, afte
   const { object } = record as ActorRecord<SnapshotContent>;
   const { uid } = specOf(after.object ?? object).volumeSnapshotRef;
   if (uid === event.snapshot.uid) return { granted: true } satisfies ContentClaimAnswer;
-  const reason = refusalFor(object, event as never) ?? 'VolumeSnapshotContent is missing';
+  const reason =
+    refusalFor(object, event as Extract<ContentEvent, { type: 'content.claim' }>) ??
+    'VolumeSnapshotContent is missing';
   return { granted: false, reason } satisfies ContentClaimAnswer;
 }
