@@ -4,7 +4,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { type Bus, connectNats, silentTrace, systemClock, systemRandom } from '../index.ts';
+import { type Bus, connectNats, silentTrace, systemClock, systemRandom } from 'troupe';
 
 const VERBS = ['provision', 'expand', 'unprovision'];
 

@@ -1,10 +1,16 @@
-// Bundles the command into dist/bin, the library into dist/lib and the dashboard's page into dist/web.
+// Bundles the command into dist/bin, the library into dist/lib (for Node) and dist/esm (for bundlers), and the
+// dashboard's page into dist/web. The package ships these instead of the compiler's output.
 // See docs/decisions/0045-bundling.md.
-import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { join } from 'node:path';
+import { chmodSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createRequire, isBuiltin } from 'node:module';
+import { dirname, join, relative } from 'node:path';
 
-const SHARED = { bundle: true, platform: 'node', target: 'node20', logLevel: 'warning' };
+const SHARED = { bundle: true, platform: 'node', target: 'node20', logLevel: 'warning', metafile: true };
+
+const LIBRARY_ENTRIES = { index: 'index', lab: 'lab/index' };
+
+/** Example programs that import Troupe's internal modules, by their names in dist/esm. */
+const EXAMPLES = { 'csi-loop': 'examples/csi-loop/driver' };
 
 /** Bundled CommonJS dependencies of the command call `require`. */
 const REQUIRE =
@@ -22,8 +28,46 @@ const __defer = (load, loaded) => new Proxy({}, { get: (_, name) => (loaded ??= 
 export async function bundle(root) {
   // esbuild is missing until the dependencies are installed.
   const { build, stop } = await import('esbuild');
-  await Promise.all([bundleCommand(root, build), bundleLibrary(root, build), bundlePage(root, build)]);
+  const bundles = [bundleCommand, bundleLibrary, bundlePage].map((make) => make(root, build));
+  const [command, vendor] = await Promise.all(bundles);
+  await bundleModules(root, build, vendor.specifiers);
   await stop();
+  copyDeclarations(root);
+  writeFileSync(join(root, 'dist/lib/LICENSES.txt'), licenses(root, [command, vendor.metafile]));
+}
+
+/** Copies the declarations that the library's entry points reach from dist/types to dist/lib/types. */
+function copyDeclarations(root) {
+  const outdir = join(root, 'dist/lib/types');
+  rmSync(outdir, { recursive: true, force: true });
+  const modules = new Set(Object.values(LIBRARY_ENTRIES));
+  for (const path of modules) {
+    const text = readFileSync(join(root, 'dist/types', `${path}.d.ts`), 'utf8');
+    mkdirSync(join(outdir, dirname(path)), { recursive: true });
+    writeFileSync(join(outdir, `${path}.d.ts`), text);
+    const code = text.replace(/^\s*\/\*\*.*?\*\//gms, '');
+    for (const [, imported] of code.matchAll(/['"](\.\.?\/[^'"]+)\.[jt]sx?['"]/g)) {
+      modules.add(join(dirname(path), imported));
+    }
+  }
+  writeFileSync(join(outdir, 'package.json'), '{ "type": "commonjs" }\n');
+}
+
+/** The license texts of the packages whose code is in these bundles. */
+function licenses(root, metafiles) {
+  const inputs = metafiles.flatMap((metafile) => Object.keys(metafile.inputs));
+  const folders = new Set(
+    inputs.flatMap((path) => /^[^:]*node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []),
+  );
+  const sections = [...folders].sort().map((folder) => {
+    const read = (file) => readFileSync(join(root, folder, file), 'utf8');
+    const { name, version, license } = JSON.parse(read('package.json'));
+    const files = readdirSync(join(root, folder)).filter((file) =>
+      /^(licen[cs]e|notice|copyright)/i.test(file),
+    );
+    return [`${name} ${version} (${license})`, ...files.map(read)].join('\n\n');
+  });
+  return sections.join('\n\n');
 }
 
 /** The packages whose code is in the page. */
@@ -50,7 +94,7 @@ async function bundlePage(root, build) {
 async function bundleCommand(root, build) {
   const outdir = join(root, 'dist/bin');
   rmSync(outdir, { recursive: true, force: true });
-  await build({
+  const { metafile } = await build({
     ...SHARED,
     absWorkingDir: root,
     entryPoints: { main: 'cli/main.ts', 'sim-worker': 'cli/sim/sim-worker.ts' },
@@ -60,6 +104,7 @@ async function bundleCommand(root, build) {
     banner: { js: REQUIRE },
   });
   chmodSync(join(outdir, 'main.js'), 0o755);
+  return metafile;
 }
 
 /**
@@ -68,12 +113,11 @@ async function bundleCommand(root, build) {
  */
 async function bundleLibrary(root, build) {
   const outfile = join(root, 'dist/lib/bundle.cjs');
-  const entries = Object.entries({ index: 'index', lab: 'lab/index' });
+  const entries = Object.entries(LIBRARY_ENTRIES);
   const contents = entries
     .map(([name, path]) => `exports.${name} = () => require('./${path}.ts');`)
     .join('\n');
-  for (const folder of ['dist/lib', 'dist/types']) mkdirSync(join(root, folder), { recursive: true });
-  await build({
+  const { metafile } = await build({
     ...SHARED,
     absWorkingDir: root,
     stdin: { contents, resolveDir: root },
@@ -85,7 +129,13 @@ async function bundleLibrary(root, build) {
     define: { 'import.meta.url': '__url', 'import.meta.dirname': '__dirname' },
     banner: { js: LIBRARY_BANNER },
   });
-  writeFileSync(outfile, readFileSync(outfile, 'utf8').replace(DEFERRED, '$1__defer(() => $2);'));
+  const vendor = await bundleVendor(root, build, metafile);
+  const code = readFileSync(outfile, 'utf8')
+    .replace(DEFERRED, '$1__defer(() => $2);')
+    .replace(/\brequire\("([^"]+)"\)/g, (call, specifier) =>
+      vendor.specifiers.includes(specifier) ? `require("./vendor.cjs")["${specifier}"]()` : call,
+    );
+  writeFileSync(outfile, code);
   const write = (file, text) => writeFileSync(join(root, 'dist', file), `${text}\n`);
   for (const [name, path] of entries) {
     const names = Object.keys(createRequire(outfile)(outfile)[name]()).join(', ');
@@ -94,7 +144,73 @@ async function bundleLibrary(root, build) {
     write(`lib/${name}.cjs`, `module.exports = ${load};\n0 && (module.exports = { ${names} });`);
     // An import statement would make Node scan the whole bundle for its exports.
     write(`lib/${name}.js`, `${REQUIRE}\nexport const { ${names} } = ${load};`);
-    write(`lib/${name}.d.ts`, `export * from '../types/${path}.js';`);
+    write(`lib/${name}.d.ts`, `export * from './types/${path}.js';`);
   }
-  write('types/package.json', '{ "type": "commonjs" }');
+  return vendor;
+}
+
+/**
+ * Bundles the packages that the library imports and that are not among its `dependencies` into dist/lib/vendor.cjs,
+ * which exports a loader for each import specifier.
+ */
+async function bundleVendor(root, build, library) {
+  const external = Object.keys(JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')).dependencies);
+  const isInstalled = (path) => isBuiltin(path) || external.some((name) => `${path}/`.startsWith(`${name}/`));
+  const imports = Object.values(library.outputs).flatMap((output) => output.imports.map(({ path }) => path));
+  const specifiers = [...new Set(imports)].filter((path) => !isInstalled(path)).sort();
+  const contents = specifiers.map((path) => `exports['${path}'] = () => require('${path}');`).join('\n');
+  const { metafile } = await build({
+    ...SHARED,
+    absWorkingDir: root,
+    stdin: { contents, resolveDir: root },
+    outfile: join(root, 'dist/lib/vendor.cjs'),
+    format: 'cjs',
+    external,
+  });
+  return { specifiers, metafile };
+}
+
+/** Bundles the library as ES modules with static imports, which a user's bundler can follow, and the examples with it. */
+async function bundleModules(root, build, vendored) {
+  const outdir = join(root, 'dist/esm');
+  rmSync(outdir, { recursive: true, force: true });
+  const entries = Object.entries({ ...LIBRARY_ENTRIES, ...EXAMPLES });
+  await build({
+    ...SHARED,
+    absWorkingDir: root,
+    entryPoints: entries.map(([out, path]) => ({ in: `${path}.ts`, out })),
+    outdir,
+    splitting: true,
+    format: 'esm',
+    packages: 'external',
+    plugins: [vendorPlugin(root, vendored)],
+  });
+  for (const [name, path] of Object.entries(EXAMPLES)) {
+    const file = join(root, 'dist', `${path}.js`);
+    mkdirSync(dirname(file), { recursive: true });
+    writeFileSync(file, `import '${relative(dirname(file), outdir)}/${name}.js';\n`);
+  }
+}
+
+/** Replaces each vendored package with an ES module that re-exports it from vendor.cjs. */
+function vendorPlugin(root, vendored) {
+  const namespace = 'vendor';
+  const loaders = createRequire(join(root, 'package.json'))('./dist/lib/vendor.cjs');
+  const reexport = (path) => {
+    const names = Object.keys(loaders[path]()).filter((name) => name !== 'default');
+    return `import loaders from '../lib/vendor.cjs';
+      const all = loaders['${path}']();
+      export default all;
+      export const { ${names.join(', ')} } = all;`;
+  };
+  return {
+    name: namespace,
+    setup({ onResolve, onLoad }) {
+      onResolve({ filter: /^[^.]/ }, ({ path }) =>
+        vendored.includes(path) ? { path, namespace } : undefined,
+      );
+      onResolve({ filter: /./, namespace }, ({ path }) => ({ path, external: true }));
+      onLoad({ filter: /./, namespace }, ({ path }) => ({ contents: reexport(path) }));
+    },
+  };
 }

@@ -1,5 +1,5 @@
 // The installed package works in the common test runners without configuration, and passes the packaging linters.
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { INSTALL_TIMEOUT_MS, type InstalledPackage, installPackage } from '../support/installed-package.ts';
@@ -133,9 +133,37 @@ test('import and require share their exports, and a first pod loads only the cor
     await cluster.close();
     console.log(Object.keys(require.cache).join(' '));`,
   );
-  const packages = new Set((await node('loaded.js')).match(/(?<=node_modules\/)[^/]+/g));
+  const loaded = await node('loaded.js');
+  expect(loaded).not.toContain('vendor.cjs');
+  const packages = new Set(loaded.match(/(?<=node_modules\/)[^/]+/g));
   expect([...packages].sort()).toEqual(['fp-ts', 'io-ts', 'ipaddr.js', 'troupe', 'xstate']);
 });
+
+test('a bundler follows the module condition', async () => {
+  await write('entry.js', `import { test } from 'node:test'; ${IMPORTS}${LAB_TESTS}${TESTS}`);
+  const banner =
+    "import { createRequire as requireAt } from 'node:module'; const require = requireAt(import.meta.url);";
+  const options = '--bundle --platform=node --format=esm --conditions=module --outfile=bundled.js'.split(' ');
+  await installed.run(join(MODULES, '.bin/esbuild'), 'entry.js', ...options, `--banner:js=${banner}`);
+  expect(readFileSync(join(installed.directory, 'bundled.js'), 'utf8')).toContain('troupe/dist/esm/lab.js');
+  expect(await node('--test', '--test-reporter=tap', 'bundled.js')).toContain('# pass 4');
+});
+
+test('the package has every file that its README links to', () => {
+  const root = join(installed.directory, 'node_modules/troupe');
+  const targets = readFileSync(join(root, 'README.md'), 'utf8').match(/(?<=\]\()[^):#]+(?=[)#])/g)!;
+  expect(targets).toContain('docs/guarantees.md');
+  expect(targets.filter((target) => !existsSync(join(root, target)))).toEqual([]);
+});
+
+test.each(['csi-loop/driver.js', 'nats-volumes.js'])(
+  'the example %s loads and parses its options',
+  async (path) => {
+    await expect(node(`node_modules/troupe/dist/examples/${path}`, '--unknown')).rejects.toThrow(
+      "Unknown option '--unknown'",
+    );
+  },
+);
 
 test('the declarations compile in ES modules and in CommonJS', async () => {
   const files = ['types.mts', 'types.cts'];

@@ -1,3 +1,4 @@
+import { VERSION } from '../../../schemas/version.ts';
 import { claim, volume } from '../../support/storage-world.ts';
 import { Rig } from './rig.ts';
 
@@ -212,7 +213,7 @@ describe('facts', () => {
 test('version asks the service', async () => {
   expect(await rig.run('version')).toEqual({
     code: 0,
-    out: 'Client Version: v9.9.9\nServer Version: v0.1.0\n',
+    out: `Client Version: v9.9.9\nServer Version: v${VERSION}\n`,
     err: '',
   });
   expect(JSON.parse((await rig.run('version --client -o json')).out)).toEqual({ clientVersion: 'v9.9.9' });

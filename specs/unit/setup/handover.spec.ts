@@ -25,14 +25,19 @@ beforeEach(async () => {
     'package-lock.json': LOCK,
     'node_modules/.package-lock.json': LOCK,
     'tsconfig.json': '{}',
-    'tsconfig.build.json': '{ "include": ["index.ts", "cli"] }',
+    'tsconfig.build.json': '{ "include": ["index.ts", "cli", "lab"] }',
+    'package.json': '{ "dependencies": {} }',
+    'lab/index.ts': '',
     'index.ts': '',
     'cli/main.ts': '',
     'dist/index.js': '',
+    'dist/types/index.d.ts': '',
+    'dist/types/lab/index.d.ts': '',
     [ESBUILD]: `exports.build = async ({ outdir, outfile }) => {
-      if (outfile) return require('fs').writeFileSync(outfile, 'exports.index = exports.lab = () => ({});');
-      require('fs').mkdirSync(outdir, { recursive: true });
-      require('fs').writeFileSync(outdir + '/main.js', ${JSON.stringify(`${SHOW} process.exit(5);`)});
+      require('fs').mkdirSync(outdir ?? require('path').dirname(outfile), { recursive: true });
+      if (outfile) require('fs').writeFileSync(outfile, 'exports.index = exports.lab = () => ({});');
+      else require('fs').writeFileSync(outdir + '/main.js', ${JSON.stringify(`${SHOW} process.exit(5);`)});
+      return { metafile: { inputs: {}, outputs: {} } };
     };
     exports.stop = async () => {};`,
     ...Object.fromEntries(
