@@ -1,4 +1,4 @@
-// `npm run demo` but for its bootstrap: the mission's own manifest on a real containerd, from nothing to its
+// `npm run demo` but for its bootstrap: examples/nginx-pod.yaml on a real containerd, from nothing to its
 // page and back.
 import { readdirSync } from 'node:fs';
 import path from 'node:path';
