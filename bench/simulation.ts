@@ -36,7 +36,7 @@ async function costs(versions: readonly KernelSeeds[], seeds: number, swarm: obj
   return means;
 }
 
-/** The seeds of `specs/sim/kernel.spec.ts`, since 3e8b1fe cannot run scenarios. */
+/** The seeds of `specs/sim/kernel.long.spec.ts`, since 3e8b1fe cannot run scenarios. */
 export async function simKernel(): Promise<Figure[]> {
   const baseline = process.env.BENCH_BASELINE && resolve(process.env.BENCH_BASELINE, 'dist/lab/sim/run.js');
   if (baseline && !existsSync(baseline))

@@ -1,8 +1,8 @@
 // Runs the two test suites. Each ends with the line `N passed, N failed`.
-// - `npm test`: types, lint and the specs that need only Node, including the memory side of specs/conformance.
-// - `npm run test:system`: the real side of specs/conformance, then specs/system two files at a time,
-//   then specs/exclusive
-//   one file at a time. specs/kernel runs in an emulated machine meanwhile.
+// - `npm test`: types, lint and the specs that need only Node, including the memory side of specs/conformance, but not
+//   the long simulations (`*.long.spec.ts`).
+// - `npm run test:system`: the long simulations, the real side of specs/conformance, specs/system two files at a time,
+//   and specs/exclusive one file at a time. specs/kernel runs in an emulated machine beside the last two.
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -22,6 +22,7 @@ const LEAST_MS = 1_000;
 const CLUSTERS_AT_A_TIME = 2;
 /** jest by itself leaves them out, so that they never run on the machine's own kernel by mistake. */
 const NONE_LEFT_OUT = '--testPathIgnorePatterns=/node_modules/';
+const LONG_SPECS = '**/*.long.spec.ts';
 
 /** Runs `npm test` and returns the exit code. `args` go to jest. */
 export async function runNodeSuite(root, args) {
@@ -31,7 +32,8 @@ export async function runNodeSuite(root, args) {
     await check(root, 'lint', [TOOLS.biome, 'check', '.']),
   ];
   const folders = specFolders(filesUnder(root, 'specs')).node;
-  return report(parts, [await jest(root, { folders, side: 'memory', args, endsAt })], args);
+  const options = ['--testMatch=**/*.spec.ts', `--testMatch=!${LONG_SPECS}`];
+  return report(parts, [await jest(root, { folders, side: 'memory', options, args, endsAt })], args);
 }
 
 /** Runs `npm run test:system` on a built tree and returns the exit code. `args` go to jest. */
@@ -40,7 +42,7 @@ export async function runSystemSuite(root, args) {
   if (process.getuid?.() !== 0) say('not root: most system specs need root and will fail');
   const why = await ensureNewerPrograms(root);
   const checks = why === undefined ? [] : [{ ...part('programs for specs of clusters', false), why }];
-  const { conformance, system, exclusive, emulated } = specFolders(filesUnder(root, 'specs'));
+  const { long, conformance, system, exclusive, emulated } = specFolders(filesUnder(root, 'specs'));
   const runs = [];
   const runFolders = async (folders, workers) => {
     // jest refuses --maxWorkers together with the user's --runInBand.
@@ -54,6 +56,9 @@ export async function runSystemSuite(root, args) {
   const kernel = async () => {
     if (emulated.length > 0) runs.push(await emulatedSpecs(root, args, endsAt));
   };
+  // These use all of the CPU, so beside real clusters they could cause timeouts.
+  if (long.length > 0)
+    runs.push(await jest(root, { folders: long, options: [`--testMatch=${LONG_SPECS}`], args, endsAt }));
   await runFolders(conformance, CLUSTERS_AT_A_TIME);
   await Promise.all([clusters(), kernel()]);
   return report(checks, runs, args);

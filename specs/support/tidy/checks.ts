@@ -128,16 +128,15 @@ export function vagueNames(sources: readonly Source[]): string[] {
 
 /**
  * Paths in code spans that name no file or folder among `files`. A word is a path if it starts with a top-level folder
- * or is a TypeScript file. The latter may omit leading folders. A spec may omit `.spec.ts`, as in a Jest filter.
+ * or is a TypeScript file. The latter may omit leading folders. A spec may omit its suffix, as in a Jest filter.
  */
 export function missingDocPaths(pages: readonly Page[], files: readonly string[]): string[] {
-  const known = new Set(files);
+  const known = new Set([...files, ...files.map((path) => path.replace(/(\.long)?\.spec\.ts$/, ''))]);
   for (const path of known) known.add(posix.dirname(path));
   const topFolders = new Set(files.filter((path) => path.includes('/')).map((path) => path.split('/')[0]));
   const isMissing = (word: string, page: string): boolean => {
     const path = word.replace(/\/$/, '');
-    if ([path, `${path}.spec.ts`, posix.join(posix.dirname(page), path)].some((one) => known.has(one)))
-      return false;
+    if ([path, posix.join(posix.dirname(page), path)].some((one) => known.has(one))) return false;
     if (word.includes('/') && topFolders.has(word.split('/')[0])) return true;
     // Guides also name files that the reader creates.
     if (page.startsWith('docs/guides/')) return false;

@@ -134,6 +134,13 @@ test('test:system runs the real side and the system specs', async () => {
   expect([status, stdout]).toEqual([0, 'real conformance b.spec\nreal system b.spec\n40 passed, 0 failed\n']);
 });
 
+test('long specs run in test:system, and not in test', async () => {
+  const showPatterns = `console.log(process.argv.filter((word) => word.startsWith('--testMatch')).join(' '));`;
+  await write({ [JEST]: showPatterns + jestThat(PASSING, 0), 'specs/sim/d.long.spec.ts': '' });
+  expect(bootstrap('test').stdout).toContain('--testMatch=**/*.spec.ts --testMatch=!**/*.long.spec.ts\n');
+  expect(bootstrap('test:system').stdout).toContain('--testMatch=**/*.long.spec.ts\nreal sim ');
+});
+
 test('a filter that matches no spec fails', async () => {
   await write({ [JEST]: jestThat({ ...PASSING, passed: 0 }, 0) });
   const { status, stderr } = bootstrap('test', 'typo');
