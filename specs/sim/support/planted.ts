@@ -89,10 +89,10 @@ export const PLANTED: readonly Planted[] = [
         Activation,
         'commit',
         (commit) =>
-          async function early(this: any, decision: Decision) {
+          async function early(this: any, mail: unknown, decision: Decision) {
             const revision = this.held.now?.revision ?? 0;
             for (const effect of decision.effects) this.host.perform(this, effect, decision.record, revision);
-            return commit.call(this, { ...decision, effects: [] });
+            return commit.call(this, mail, { ...decision, effects: [] });
           },
       ),
   },
@@ -143,19 +143,13 @@ export const PLANTED: readonly Planted[] = [
     ],
     withinSeeds: 10,
     plant: () =>
-      replaced(
-        Activation,
-        'commit',
-        (commit) =>
-          async function believing(this: any, decision: Decision) {
-            try {
-              return await commit.call(this, decision);
-            } catch (error) {
-              if (!hasCode(error, 'UNSURE')) throw error;
-              return (this.held.now?.revision ?? 0) + 1;
-            }
-          },
-      ),
+      wrapping((bucket) => ({
+        update: (key, value, expected) =>
+          bucket.update(key, value, expected).catch((error) => {
+            if (!isObjects(bucket) || !hasCode(error, 'UNSURE')) throw error;
+            return Math.max(expected, 0) + 1;
+          }),
+      })),
   },
   {
     name: 'answered before the commit: what was acknowledged may never be stored',
