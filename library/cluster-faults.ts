@@ -1,4 +1,12 @@
 // Injects faults into an embedded cluster. The in-memory network has hooks only while a fault is active.
+import {
+  ackLossRule,
+  chance,
+  messageRule,
+  outageRule,
+  partitionRule,
+  RuleSet,
+} from '../messaging/memory/fault-rules.ts';
 import type { MemoryNetwork, MessageFate, NetworkFaults } from '../messaging/memory/index.ts';
 import { covers } from '../messaging/memory/subject-tree.ts';
 import {
@@ -12,7 +20,7 @@ import {
 } from '../schemas/options.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
-/** A watch of the store cannot lose entries, so an inbound partition delays each one instead. */
+/** The delay of each watched entry during an inbound partition, whose end is not known in advance. */
 const WATCH_DELAY_MS = 3_000;
 
 /** A fault that lasts until `heal()`, the end of its `await using` scope, or the cluster's `close()`. */
@@ -44,18 +52,6 @@ interface FaultPorts {
   readonly time: VirtualTime | undefined;
 }
 
-/** Hooks return undefined for what the fault does not affect. */
-type Hooks = {
-  [K in keyof NetworkFaults]: (
-    ...args: Parameters<Required<NetworkFaults>[K]>
-  ) => ReturnType<Required<NetworkFaults>[K]> | undefined;
-};
-
-interface NetworkFault {
-  readonly hooks: Hooks;
-  hits: number;
-}
-
 /**
  * Errors: `BAD_REQUEST` for an unknown member or option, and for network faults unless `nats` is `memory`.
  *
@@ -64,7 +60,11 @@ interface NetworkFault {
  */
 export class ClusterFaults {
   readonly #ports: FaultPorts;
-  readonly #active = new Set<NetworkFault>();
+  /** The rule of each active network fault, oldest first. */
+  readonly #active = new Map<NetworkFaults, { hits: number }>();
+  readonly #rules = new RuleSet((rule) => {
+    this.#active.get(rule)!.hits += 1;
+  });
   readonly #down = new Set<string>();
   #isClosed = false;
 
@@ -78,14 +78,8 @@ export class ClusterFaults {
     this.#member('partition', name);
     checkArgument(fields({ direction: oneOf('both', 'in', 'out') }), options, 'faults.partition');
     const { direction = 'both' } = options;
-    if (direction === 'both') return this.#inject({ connected: (client) => client !== name }, 1);
-    const isIn = direction === 'in';
-    return this.#inject({
-      onMessage: (from, to) => ((isIn ? to : from) === name ? 'drop' : undefined),
-      onWrite: (client) => (client === name ? (isIn ? 'loseReply' : 'loseRequest') : undefined),
-      onRead: (client) => (client === name ? 'lose' : undefined),
-      onWatch: (client) => (client === name && isIn ? { delayMs: WATCH_DELAY_MS } : undefined),
-    });
+    const rule = partitionRule(name, direction, () => WATCH_DELAY_MS);
+    return this.#inject(rule, direction === 'both' ? 1 : 0);
   }
 
   /** Powers off a simulated node with its containers. Healing boots it from its disk. */
@@ -115,13 +109,12 @@ export class ClusterFaults {
   /** Writes are stored, but their acknowledgements are lost. */
   async loseWriteAcks(options: { percent?: number } = {}): Promise<ActiveFault> {
     checkArgument(fields({ percent: percentRule }), options, 'faults.loseWriteAcks');
-    const isDrawn = this.#chance(options.percent);
-    return this.#inject({ onWrite: () => (isDrawn() ? 'loseReply' : undefined) });
+    return this.#inject(ackLossRule(chance(this.#network.random, options.percent ?? 100)));
   }
 
   /** Reads and writes of the store time out. */
   async storeOutage(): Promise<ActiveFault> {
-    return this.#inject({ onWrite: () => 'loseRequest', onRead: () => 'lose' });
+    return this.#inject(outageRule());
   }
 
   /** @internal Ends network faults, so that the cluster can stop. */
@@ -150,18 +143,12 @@ export class ClusterFaults {
     return this.#ports.time?.during(work) ?? work;
   }
 
-  #chance(percent = 100): () => boolean {
-    const { random } = this.#network;
-    return () => random.next() * 100 < percent;
-  }
-
   #onMessages(method: string, options: MessageFaultOptions, fate: MessageFate): ActiveFault {
     checkArgument(fields({ subject: text, percent: percentRule }), options, `faults.${method}`);
     const pattern = options.subject ? `troupe.${this.#ports.cluster}.${options.subject}` : '>';
-    const isDrawn = this.#chance(options.percent);
-    return this.#inject({
-      onMessage: (_from, _to, subject) => (covers(pattern, subject) && isDrawn() ? fate : undefined),
-    });
+    const isDrawn = chance(this.#network.random, options.percent ?? 100);
+    const isAffected = (subject: string): boolean => covers(pattern, subject) && isDrawn();
+    return this.#inject(messageRule(isAffected, () => fate));
   }
 
   async #kill(name: string, member: Member): Promise<ActiveFault> {
@@ -174,36 +161,20 @@ export class ClusterFaults {
     });
   }
 
-  #inject(hooks: Hooks, hits = 0): ActiveFault {
+  #inject(rule: NetworkFaults, hits = 0): ActiveFault {
     const network = this.#network;
-    const fault = { hooks, hits };
-    this.#active.add(fault);
+    const fault = { hits };
+    this.#active.set(rule, fault);
     this.#install(network);
     return this.#handle(fault, async () => {
-      this.#active.delete(fault);
+      this.#active.delete(rule);
       this.#install(network);
     });
   }
 
   #install(network = this.#network): void {
-    const faults = [...this.#active];
-    const first = <T>(ask: (hooks: Hooks) => T | undefined): T | undefined => {
-      for (const fault of faults) {
-        const fate = ask(fault.hooks);
-        if (fate === undefined) continue;
-        fault.hits += 1;
-        return fate;
-      }
-      return undefined;
-    };
-    const combined: NetworkFaults = {
-      connected: (client) => faults.every(({ hooks }) => hooks.connected?.(client) ?? true),
-      onMessage: (...args) => first((hooks) => hooks.onMessage?.(...args)) ?? 'deliver',
-      onWrite: (...args) => first((hooks) => hooks.onWrite?.(...args)) ?? 'ok',
-      onRead: (...args) => first((hooks) => hooks.onRead?.(...args)) ?? 'ok',
-      onWatch: (...args) => first((hooks) => hooks.onWatch?.(...args)) ?? 'ok',
-    };
-    network.faults = faults.length > 0 ? combined : {};
+    this.#rules.rules = [...this.#active.keys()];
+    network.faults = this.#active.size > 0 ? this.#rules : {};
     network.refresh();
   }
 

@@ -1,9 +1,13 @@
 // Injects the faults of a scenario into a simulated world.
 import { SIGKILL_EXIT_CODE } from '../../actors/node/drivers/simulated/runtime-container.ts';
+import { fullStoreRule, outageRule, partitionRule } from '../../messaging/memory/fault-rules.ts';
 import type { Injection, WorldFault } from '../engine/world.ts';
+import type { SimCluster } from './cluster.ts';
 import type { Instance } from './containers.ts';
+import type { SimHost } from './host.ts';
 import { matchesImage } from './images.ts';
-import { fullStoreRule, outageRule, partitionRule, shareRule } from './network-faults.ts';
+import type { Member } from './member.ts';
+import { shareRule } from './network-faults.ts';
 import type { SimWorld } from './world.ts';
 
 type Undo = () => void;
@@ -17,14 +21,8 @@ export function injectFault(world: SimWorld, fault: WorldFault, injection: Injec
   };
   const isTarget = ({ podUid, name }: Instance['identity'], container = name): boolean =>
     target?.kind === 'Pod' && podUid === target.pod.metadata.uid && name === container;
-  if ('percent' in fault) return world.addRule(shareRule(fault, injection));
+  if (!('target' in fault)) return injectClusterFault(world, fault, injection);
   switch (fault.type) {
-    case 'store-outage':
-      return world.addRule(outageRule(hit));
-    case 'store-restart':
-      world.network.restart();
-      hit('the store');
-      return () => {};
     case 'container-kill':
       for (const [id, { identity, node }] of [...running]) {
         if (counting(isTarget(identity, fault.container), `${target!.name}/${identity.name}`))
@@ -46,7 +44,8 @@ export function injectFault(world: SimWorld, fault: WorldFault, injection: Injec
   }
 }
 
-function hitMachine(world: SimWorld, fault: WorldFault, { target, hit, durationMs }: Injection): Undo {
+function hitMachine(world: SimWorld, fault: WorldFault, injection: Injection): Undo {
+  const { target, hit } = injection;
   const { name, kind } = target!;
   const [host, node] = [world.simHosts.get(name), world.simNodes.get(name)];
   const member = kind === 'Host' ? host : node;
@@ -70,19 +69,45 @@ function hitMachine(world: SimWorld, fault: WorldFault, { target, hit, durationM
       return isolating(node!.freeze());
     case 'disk-full':
       return node!.fillDisk();
+    case 'partition':
+      return isolating(injectClusterFault(world, fault, injection, member));
+    default:
+      return injectClusterFault(world, fault, injection, member);
+  }
+}
+
+/** Injects a fault of the network, of the store, or of the process of `member`. These need no simulated containers. */
+export function injectClusterFault(
+  cluster: SimCluster,
+  fault: WorldFault,
+  injection: Injection,
+  member?: Member,
+): Undo {
+  const { hit, durationMs } = injection;
+  if ('percent' in fault) return cluster.addRule(shareRule(fault, injection));
+  switch (fault.type) {
+    case 'store-outage':
+      return cluster.addRule(outageRule(hit));
+    case 'store-restart':
+      cluster.network.restart();
+      hit('the store');
+      return () => {};
     case 'agent-crash':
     case 'host-crash':
-      return member.keepDown();
+      return member!.keepDown();
     case 'host-pause':
-      return member.pause();
+      return member!.pause();
     case 'host-restart':
-      return host!.shutDown();
+      return (member as SimHost).shutDown();
     case 'clock-skew':
-      return member.skewClock(fault.offsetMs);
-    case 'partition':
-      return isolating(world.addRule(partitionRule(name, fault.direction, world.clock, durationMs)));
+      return member!.skewClock(fault.offsetMs);
+    case 'partition': {
+      const endMs = cluster.clock.monotonic() + durationMs;
+      const leftMs = (): number => endMs - cluster.clock.monotonic();
+      return cluster.addRule(partitionRule(member!.machine, fault.direction, leftMs));
+    }
     default:
-      throw new TypeError(`${fault.type} is not a fault of a machine`);
+      throw new TypeError(`${fault.type} is not a fault of the network, the store or a process`);
   }
 }
 
