@@ -3,6 +3,7 @@ import type { Random } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { FaultStep } from '../scenarios/scenario.ts';
 import { ApiSteps } from './api-steps.ts';
+import { FaultDriver } from './fault-driver.ts';
 import { invalidField } from './input-errors.ts';
 import { durationOf, isFault, type Plan, type PlannedStep, plannedSteps } from './plan.ts';
 import type { StepResult } from './result.ts';
@@ -41,11 +42,14 @@ interface Progress {
 export class Scheduler {
   readonly #options: SchedulerOptions;
   readonly #api: ApiSteps;
+  readonly #driver: FaultDriver;
   readonly #progress = new Map<PlannedStep, Progress>();
 
   constructor(options: SchedulerOptions) {
     this.#options = options;
-    this.#api = new ApiSteps(options.world, options.signal);
+    const { world, signal, durationMs } = options;
+    this.#api = new ApiSteps(world, signal);
+    this.#driver = new FaultDriver({ clock: world.clock, signal, durationMs });
     for (const planned of plannedSteps(options.plan)) {
       if (options.skip.includes(planned.id) || planned.step.type === 'wait') continue;
       const counts = new Map<string, number>();
@@ -72,7 +76,7 @@ export class Scheduler {
 
   /** Resolves when all steps have ended and all faults are healed. Errors go to `onError`. */
   async run(plan: Plan = this.#options.plan): Promise<void> {
-    await this.#sleep(plan.atMs);
+    await this.#driver.sleep(plan.atMs);
     if (this.#options.signal.aborted) return;
     if (!('members' in plan)) await this.#runStep(plan).catch(this.#options.onError);
     else if (plan.isSerial) for (const member of plan.members) await this.run(member);
@@ -83,7 +87,7 @@ export class Scheduler {
     const { step } = planned;
     const progress = this.#progress.get(planned);
     // A skipped step still takes its time, so that the steps after it keep their moments.
-    if (!progress || step.type === 'wait') return this.#sleep(durationOf(step));
+    if (!progress || step.type === 'wait') return this.#driver.sleep(durationOf(step));
     if (isFault(step))
       return 'target' in step ? this.#hitTargets(step, progress) : this.#hold(step, progress);
     const endSpan = this.#startSpan(progress);
@@ -107,7 +111,7 @@ export class Scheduler {
       }
       if (state === undefined || held.size >= count) break;
       await this.#nextMatch(fault);
-      await this.#sleep(progress.random.next() * STATE_WINDOW_MS);
+      await this.#driver.sleep(progress.random.next() * STATE_WINDOW_MS);
     }
     await Promise.all(held.values());
   }
@@ -127,19 +131,12 @@ export class Scheduler {
   }
 
   /** Injects the fault, waits for its duration and heals it. */
-  async #hold(fault: FaultStep, progress: Progress, target?: FaultTarget): Promise<void> {
+  #hold(fault: FaultStep, progress: Progress, target?: FaultTarget): Promise<void> {
     const { random, hit } = progress;
     const leftMs = Math.max(0, this.#options.durationMs - this.#options.elapsedMs());
+    const injection = { target, durationMs: Math.min(durationOf(fault), leftMs), random, hit };
     const endSpan = this.#startSpan(progress, target);
-    const heal = await this.#inject(fault, {
-      target,
-      durationMs: Math.min(durationOf(fault), leftMs),
-      random,
-      hit,
-    });
-    await this.#sleep(durationOf(fault));
-    endSpan();
-    await heal?.();
+    return this.#driver.hold(durationOf(fault), () => this.#inject(fault, injection), endSpan);
   }
 
   async #inject(fault: FaultStep, injection: Injection): Promise<Heal | undefined> {
@@ -164,10 +161,5 @@ export class Scheduler {
     return () => {
       span.endMs = now();
     };
-  }
-
-  async #sleep(ms: number): Promise<void> {
-    const { world, durationMs, signal } = this.#options;
-    if (ms > 0) await world.clock.sleep(Math.min(ms, durationMs + 1), signal);
   }
 }

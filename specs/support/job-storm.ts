@@ -72,7 +72,7 @@ export class JobStorm {
       await this.meddle();
     }
     await finished(timeline, [this.users.patch('jobs', 'sum', { spec: { suspend: false, parallelism: 3 } })]);
-    cluster.nemesis.heal();
+    await cluster.nemesis.heal();
     for (let second = 0; second < SETTLE_SECONDS && !this.broken && this.unsettled(); second += 5) {
       await timeline.advance(5_000);
     }

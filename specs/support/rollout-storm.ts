@@ -74,7 +74,7 @@ export class RolloutStorm {
       await this.change();
       await timeline.advance(1_000 + this.random.below(25_000));
     }
-    cluster.nemesis.heal();
+    await cluster.nemesis.heal();
     const why = this.found() ?? (await this.settle());
     for (const one of [...cluster.hosts, ...cluster.agents]) one.crash();
     return this.found() ?? why;

@@ -71,7 +71,7 @@ export abstract class SetStorm {
       await this.change();
       await this.pass(1 + random.below(25));
     }
-    cluster.nemesis.heal();
+    await cluster.nemesis.heal();
     const why = await this.settle();
     for (const one of [...cluster.hosts, ...cluster.agents]) one.crash();
     return this.broken ?? why;

@@ -1,5 +1,13 @@
-// Injects the faults of a swarm: its rates from the start, and one fault of a process or server after another.
-import { partitionRule, shareRule } from '../../../lab/sim/network-faults.ts';
+// Draws the faults of a swarm as scenario steps, and runs them on the engine's fault driver: its rates from the start,
+// and one fault of a process or server after another. Faults that scenarios do not offer run on the same driver.
+import { FaultDriver } from '../../../lab/engine/fault-driver.ts';
+import { durationOf } from '../../../lab/engine/plan.ts';
+import type { WorldFault } from '../../../lab/engine/world.ts';
+import { injectClusterFault } from '../../../lab/sim/faults.ts';
+import { SimHost } from '../../../lab/sim/host.ts';
+import type { Member } from '../../../lab/sim/member.ts';
+import { sharedEnding } from '../../../messaging/ending.ts';
+import type { NetworkFaults } from '../../../messaging/memory/index.ts';
 import type { Random } from '../../../messaging/ports.ts';
 import type { SwarmCluster } from './cluster.ts';
 import { fullLeaderRule, SITES, splitRule, storeRule } from './faults.ts';
@@ -23,83 +31,102 @@ const RATE_FAULTS = [
   ['brokenWatch', 'watch-break'],
 ] as const;
 
+/** A step that hits one host or agent, without the fields that name the target. */
+type MemberFault =
+  | { readonly type: 'host-crash' | 'host-restart' | 'host-pause' | 'agent-crash' }
+  | { readonly type: 'clock-skew'; readonly offsetMs: number }
+  | { readonly type: 'partition'; readonly direction: 'both' | 'in' | 'out' };
+
 export class Nemesis {
   private readonly cluster: SwarmCluster;
   private readonly random: Random;
   private readonly blows: (keyof Blows)[];
-  private readonly repairs = new Set<() => void>();
-  private healed = false;
+  private readonly phase = sharedEnding();
+  private readonly driver: FaultDriver;
+  private readonly held: Promise<void>[] = [];
 
   constructor(cluster: SwarmCluster, random: Random) {
     this.cluster = cluster;
     this.random = random;
-    const { blows } = cluster.swarm;
-    this.blows = (Object.keys(blows) as (keyof Blows)[]).filter((blow) => blows[blow]);
+    const { clock, swarm } = cluster;
+    this.blows = (Object.keys(swarm.blows) as (keyof Blows)[]).filter((blow) => swarm.blows[blow]);
+    this.driver = new FaultDriver({ clock, signal: this.phase.signal, durationMs: Number.POSITIVE_INFINITY });
   }
 
   start(): void {
     const { cluster, random } = this;
     const { rates } = cluster.swarm;
-    this.repairs.add(cluster.addRule(storeRule(rates, random.fork('store'))));
-    for (const [id, type] of RATE_FAULTS.filter(([rate]) => rates[rate] > 0)) {
-      const fault = { id, type, percent: 100 * rates[id], delayMs: LONGEST_DELAY_MS };
-      this.repairs.add(cluster.addRule(shareRule(fault, { random: random.fork(id), hit: () => {} })));
+    this.hold(Number.POSITIVE_INFINITY, () => cluster.addRule(storeRule(rates, random.fork('store'))));
+    for (const [id, type] of RATE_FAULTS.filter(([rate]) => rates[rate] > 0))
+      this.runStep({ id, type, percent: 100 * rates[id], delayMs: LONGEST_DELAY_MS });
+    if (this.blows.length > 0) this.schedule().catch((error) => cluster.timeline.fail(error));
+  }
+
+  /** Ends the fault phase, and resolves when every fault is healed. */
+  async heal(): Promise<void> {
+    this.phase.abort();
+    await Promise.all(this.held);
+  }
+
+  private hold(durationMs: number, inject: () => () => void): void {
+    this.held.push(this.driver.hold(durationMs, inject).catch((error) => this.cluster.timeline.fail(error)));
+  }
+
+  private runStep(step: WorldFault, member?: Member): void {
+    const injection = { durationMs: durationOf(step), random: this.random.fork(step.id), hit: () => {} };
+    this.hold(injection.durationMs, () => injectClusterFault(this.cluster, step, injection, member));
+  }
+
+  private async schedule(): Promise<void> {
+    const { cluster, random, blows } = this;
+    for (;;) {
+      await this.driver.sleep(random.next() * 2 * cluster.swarm.blowEveryMs);
+      if (this.phase.signal.aborted) return;
+      this.strike(blows[random.below(blows.length)]!);
     }
-    if (this.blows.length > 0) this.schedule();
-  }
-
-  heal(): void {
-    this.healed = true;
-    for (const repair of this.repairs) repair();
-    this.repairs.clear();
-  }
-
-  private schedule(): void {
-    const { timeline, swarm } = this.cluster;
-    timeline.after(this.random.next() * 2 * swarm.blowEveryMs, () => {
-      if (this.healed) return;
-      this.strike(this.blows[this.random.below(this.blows.length)]!);
-      this.schedule();
-    });
   }
 
   private strike(blow: keyof Blows): void {
     const { cluster, random } = this;
-    const { hosts, agents, history, network, clock } = cluster;
+    const { hosts, agents, history, network } = cluster;
     const host = hosts[random.below(hosts.length)]!;
     const agent = agents[random.below(agents.length)]!;
     const forMs = LONGEST_MS * random.next() ** 2;
     const either = (hostShare: number) => (random.next() < hostShare ? host : agent);
-    const hold = (repair: () => void, ms = forMs) => {
-      this.repairs.add(repair);
-      clock.after(ms, () => this.repairs.delete(repair) && repair());
+    const hit = (member: Member, fault: MemberFault, durationMs = forMs) => {
+      const target = { kind: member instanceof SimHost ? 'Host' : 'Node', name: member.machine };
+      this.runStep({ ...fault, id: blow, target, count: 1, durationMs }, member);
     };
-    const partition = (name: string, direction: 'both' | 'in' | 'out') =>
-      hold(cluster.addRule(partitionRule(name, direction, clock, forMs)));
+    const restartStore = () => this.runStep({ id: blow, type: 'store-restart' });
+    const holdRule = (rule: NetworkFaults) => this.hold(forMs, () => cluster.addRule(rule));
     const strikes: Record<keyof Blows, () => void> = {
-      crashHost: () => hold(host.keepDown()),
-      rollHost: () => hold(host.shutDown()),
-      crashAgent: () => hold(agent.keepDown()),
-      pauseHost: () => hold(host.pause()),
-      pauseAgent: () => hold(agent.pause()),
-      jumpClock: () => host.skewClock((random.next() - 0.5) * 2_000),
-      wrongClock: () => hold(either(0.7).skewClock(random.next() < 0.5 ? WRONG_MS : -WRONG_MS)),
-      restartServer: () => network.restart(),
+      crashHost: () => hit(host, { type: 'host-crash' }),
+      rollHost: () => hit(host, { type: 'host-restart' }),
+      crashAgent: () => hit(agent, { type: 'agent-crash' }),
+      pauseHost: () => hit(host, { type: 'host-pause' }),
+      wrongClock: () =>
+        hit(either(0.7), { type: 'clock-skew', offsetMs: random.next() < 0.5 ? WRONG_MS : -WRONG_MS }),
+      restartServer: restartStore,
       restartAll: () => {
-        for (const member of [...hosts, ...agents]) hold(member.keepDown(), forMs * random.next());
-        network.restart();
+        for (const member of hosts) hit(member, { type: 'host-crash' }, forMs * random.next());
+        for (const member of agents) hit(member, { type: 'agent-crash' }, forMs * random.next());
+        restartStore();
       },
-      cutOff: () => partition(either(0.5).machine, 'both'),
-      oneWay: () => partition(either(0.7).machine, random.next() < 0.5 ? 'in' : 'out'),
-      split: () => hold(cluster.addRule(splitRule(SPLITS[random.below(SPLITS.length)]!))),
-      oldClaims: () => {
-        const [goBack, join] = [network.markVolatile(), cluster.addRule(splitRule(ONE_ALONE))];
-        hold(() => {
-          goBack();
-          join();
-        });
-      },
-      fullDisk: () => hold(cluster.addRule(fullLeaderRule(random.below(SITES)))),
+      cutOff: () => hit(either(0.5), { type: 'partition', direction: 'both' }),
+      oneWay: () => hit(either(0.7), { type: 'partition', direction: random.next() < 0.5 ? 'in' : 'out' }),
+      // Scenarios have no step for the remaining faults. A clock jump is never healed.
+      jumpClock: () => host.skewClock((random.next() - 0.5) * 2_000),
+      pauseAgent: () => this.hold(forMs, () => agent.pause()),
+      split: () => holdRule(splitRule(SPLITS[random.below(SPLITS.length)]!)),
+      oldClaims: () =>
+        this.hold(forMs, () => {
+          const [goBack, join] = [network.markVolatile(), cluster.addRule(splitRule(ONE_ALONE))];
+          return () => {
+            goBack();
+            join();
+          };
+        }),
+      fullDisk: () => holdRule(fullLeaderRule(random.below(SITES))),
     };
     history.say(`${blow} (${host.machine} or ${agent.machine}) for ${Math.round(forMs)} ms`);
     strikes[blow]();

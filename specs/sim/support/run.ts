@@ -96,7 +96,7 @@ async function phases(cluster: SwarmCluster): Promise<void> {
   while (removedPods(cluster) < removals && timeline.elapsedMs < until) await timeline.advance(LOOK_EVERY_MS);
   history.say('healing');
   for (const client of cluster.clients) client.stop();
-  cluster.nemesis.heal();
+  await cluster.nemesis.heal();
   for (const agent of cluster.agents) agent.heal();
   await settle(cluster);
   // Agents would go on confirming their pods, which keeps those in memory.
