@@ -140,6 +140,7 @@ export const PLANTED: readonly Planted[] = [
       'an acknowledged change is a stored change',
       'effects follow the commit',
       'an acknowledged write is never lost',
+      'nobody commits on a revision that is not the newest',
     ],
     withinSeeds: 10,
     plant: () =>
