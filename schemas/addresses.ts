@@ -1,4 +1,4 @@
-// What IP addresses and networks may look like in an object.
+// Validates IP addresses and CIDRs in objects.
 import ipaddr from 'ipaddr.js';
 
 export const NOT_ADDRESS = 'must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)';
@@ -11,7 +11,7 @@ export function isAddress(text: string): boolean {
 
 export const NOT_NETWORK = 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)';
 
-/** True for an address with the length of its prefix: `10.9.8.0/24`. */
+/** True for a CIDR, such as `10.9.8.0/24`. */
 export function isNetwork(text: string): boolean {
   const [address = '', length = '', ...more] = text.split('/');
   if (more.length > 0 || !isAddress(address) || !/^(?:0|[1-9]\d{0,2})$/.test(length)) return false;
@@ -25,7 +25,10 @@ const SPECIAL: Readonly<Record<string, string>> = {
 };
 const LOCAL_MULTICAST = 'may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)';
 
-/** Why a valid address cannot be where something is reached: it means something else on every machine. */
+/**
+ * Rejects addresses that cannot be an endpoint because they are local to each machine: unspecified, loopback and
+ * link-local.
+ */
 export function specialAddressErrors(text: string): readonly string[] {
   const parsed = ipaddr.parse(text);
   const reason = SPECIAL[parsed.range()];

@@ -1,8 +1,8 @@
-// Bytes as text in base64, as ConfigMaps and Secrets hold them: standard alphabet, padded, line ends ignored. The
-// canonical form is stored. A value that is none is refused with the place of its fault and never quoted in part.
+// Base64 values of ConfigMaps and Secrets: standard alphabet, padded, line breaks ignored. The canonical form is
+// stored. An invalid value is rejected with the offset of the error, and is never quoted in part.
 import { ScalarShape } from './shape.ts';
 
-/** The place of the first fault, or undefined. */
+/** The offset of the first invalid character, or undefined. */
 function faultOf(text: string): number | undefined {
   const wrong = /[^A-Za-z0-9+/\r\n]/.exec(text.replace(/(=[\r\n]*){1,2}$/, ''));
   if (wrong) return wrong.index;
@@ -26,7 +26,7 @@ export const base64 = new ScalarShape<string>({
   },
 });
 
-/** How many bytes a canonical text stands for. */
+/** The decoded size of a canonical base64 string, in bytes. */
 export function bytesOfBase64(text: string): number {
   const padding = text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0;
   return (text.length / 4) * 3 - padding;

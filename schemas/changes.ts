@@ -1,10 +1,10 @@
-// What differs between two values of one shape, in words: for the rules about updates. Pure.
+// Describes the differences between two values of the same shape, for the errors of update validation.
 import { quote } from './findings.ts';
 import { isPlainObject } from './shape.ts';
 
 const MAX_SHOWN = 10;
 
-/** `path: old -> new` for every value that differs. Absent, null and empty are the same. */
+/** `path: old -> new` for every value that differs. Absent, null and empty values are equal. */
 export function changesOf(was: unknown, is: unknown, path: string): string[] {
   if (was === is || (isEmpty(was) && isEmpty(is))) return [];
   if (Array.isArray(was) && Array.isArray(is)) {
@@ -24,7 +24,7 @@ function isEmpty(value: unknown): boolean {
   return typeof value === 'object' && Object.keys(value).length === 0;
 }
 
-/** The sentence, and below it the first few of the changes. */
+/** Formats a message followed by the first few changes, one per line. */
 export function listed(sentence: string, changes: readonly string[]): string {
   const shown = changes.slice(0, MAX_SHOWN);
   if (changes.length > MAX_SHOWN) shown.push(`and ${changes.length - MAX_SHOWN} more`);

@@ -1,5 +1,5 @@
-// The kind ConfigMap: values by key that pods take as environment or files. What ConfigMaps and Secrets have in common,
-// the rules for keys and sizes and what `immutable` forbids, is here too.
+// The ConfigMap kind: key-value data that pods consume as environment variables or files. This file also has the rules
+// that Secrets share: valid keys, the size limit and `immutable`.
 
 import { base64, bytesOfBase64 } from './base64.ts';
 import { CONFIG_MAP } from './columns/core.ts';
@@ -11,7 +11,7 @@ import { type KubeObject, objectMeta } from './object.ts';
 import { flag, text } from './scalars.ts';
 import { map, struct } from './shape.ts';
 
-/** What all values together may have, before base64. */
+/** The maximum total size of all values, before base64 encoding. */
 export const MAX_CONFIG_BYTES = 1_048_576;
 const IMMUTABLE = 'field is immutable when `immutable` is set';
 
@@ -60,7 +60,7 @@ function checkConfigMap({ data = {}, binaryData = {} }: ConfigMap, findings: Fin
     checkKey('binaryData', key, findings);
     sizeBytes += bytesOfBase64(value);
   }
-  // Kubernetes' way to say that the object as a whole is meant.
+  // Kubernetes uses the path `[]` for an error about the whole object.
   if (sizeBytes > MAX_CONFIG_BYTES) findings.tooLong('[]', MAX_CONFIG_BYTES);
 }
 
@@ -70,7 +70,7 @@ export function checkKey(field: string, key: string, findings: Findings): void {
 
 type Values = KubeObject & { immutable?: boolean };
 
-/** Reports changes of an object that has been declared immutable. */
+/** Reports changes to an object that is marked immutable. */
 export function checkImmutable(
   before: Values,
   after: Values,

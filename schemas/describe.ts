@@ -1,6 +1,6 @@
-// Walks a codec at run time into a plain tree: types, fields, what is required, descriptions. References,
-// OpenAPI and `explain` are made from that tree; nothing else looks inside a codec. It knows our shapes and
-// io-ts' own types.
+// Converts a codec at run time to a plain tree of types, fields, required fields and descriptions. The reference docs,
+// OpenAPI and `explain` are generated from that tree, and no other code inspects codecs. It supports Troupe's shapes
+// and io-ts' own types.
 import type * as t from 'io-ts';
 import { type Meta, metaOf } from './meta.ts';
 import { ListShape, MapShape, ScalarShape, StructShape } from './shape.ts';
@@ -13,13 +13,13 @@ export interface Description extends Meta {
   readonly enum?: readonly unknown[];
   readonly required?: readonly string[];
   readonly fields?: Readonly<Record<string, Description>>;
-  /** Of the items of an array or the values of a map. */
+  /** The description of an array's items or a map's values. */
   readonly items?: Description;
   /** The members of a union. */
   readonly anyOf?: readonly Description[];
 }
 
-/** Says of any codec what it takes. A codec inside itself is described by its name only. */
+/** Describes the values that a codec accepts. A recursive reference is described by its name only. */
 export function describe(codec: t.Any): Description {
   return walk(codec, new Set());
 }
@@ -55,7 +55,7 @@ function object(
   return { type: 'object', required, fields: Object.fromEntries(described) };
 }
 
-/** What io-ts' own types carry beside `_tag`. */
+/** The properties that io-ts' own types have besides `_tag`. */
 interface Tagged extends t.Any {
   readonly _tag?: string;
   readonly props?: Record<string, t.Any>;
@@ -88,7 +88,7 @@ function ioTsOf(codec: Tagged, inside: ReadonlySet<t.Any>): Part {
   if (tag === 'KeyofType') return { type: 'string', enum: Object.keys(codec.keys!) };
   if (tag === 'UnionType') return union(codec.types!, inside);
   if (tag === 'IntersectionType') return merged(codec.types!.map((type) => walk(type, inside)));
-  // Refinements, readonly, exact: what they wrap says it all.
+  // Refinements, readonly and exact types are described by the type that they wrap.
   if (codec.type !== undefined) {
     return walk(codec.type, inside);
   }

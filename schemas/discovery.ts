@@ -1,4 +1,4 @@
-// How hosts describe to clients the kinds that clients do not ship with.
+// Discovery: the summaries with which hosts describe the kinds that are not built into clients.
 
 import type { JsonSchema } from './custom/json-schema.ts';
 import { groupOf, type Kind } from './kind.ts';
@@ -45,7 +45,7 @@ const UNCHECKED = new Shape(
   () => ({}),
 );
 
-/** Only hosts validate such a kind. */
+/** A Kind built from a summary. The client does not validate its objects, only hosts do. */
 export function discoveredKind(summary: KindSummary): Kind {
   return { ...summary, codec: UNCHECKED };
 }

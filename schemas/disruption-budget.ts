@@ -1,4 +1,4 @@
-// The kind PodDisruptionBudget, policy/v1: how many of the pods it selects have to stay when others are asked to leave.
+// The PodDisruptionBudget kind, policy/v1, which limits how many of the selected pods can be evicted at a time.
 
 import type * as t from 'io-ts';
 import { BUDGET } from './columns/core.ts';

@@ -1,8 +1,8 @@
-// Reference tables made from codecs: one Markdown section for each struct, one row a field.
+// Generates reference tables from codecs: one Markdown section per struct, one row per field.
 import type * as t from 'io-ts';
 import { type Description, describe } from './describe.ts';
 
-/** Markdown for a codec and every struct inside it, each once, in the order they are met. */
+/** Markdown for a codec and every struct inside it, each once, in order of first appearance. */
 export function markdownOf(codec: t.Any, options: { level?: number } = {}): string {
   const heading = '#'.repeat(options.level ?? 2);
   const sections: string[] = [];

@@ -1,8 +1,8 @@
-// The one table of errors. Every operating error of Troupe carries a code of this table; the code decides the
-// Kubernetes reason, the HTTP status and whether asking again can help. Documentation is made from it and a spec
-// walks it. Programmer errors are not here: they crash the activation and supervision deals with them.
+// The table of all error codes. Every operating error of Troupe has one of these codes, which determines the Kubernetes
+// reason, the HTTP status and whether a retry can help. The documentation is generated from this table, and a spec
+// checks every entry. Programmer errors are not listed: they crash the activation, and supervision handles them.
 
-/** What each code means. `retry`: the same request may succeed later. */
+/** The meaning of each code. `retry`: the same request may succeed later. */
 export const ERRORS = {
   BAD_REQUEST: { reason: 'BadRequest', http: 400, retry: false, about: 'the request is malformed' },
   UNAUTHORIZED: { reason: 'Unauthorized', http: 401, retry: false, about: 'the client is not authenticated' },
@@ -114,7 +114,7 @@ export const ERRORS = {
 
 export type ErrorCode = keyof typeof ERRORS;
 
-/** One reason why a field is not accepted, as in Kubernetes' `details.causes`. */
+/** One reason why a field is invalid, as in Kubernetes' `details.causes`. */
 export interface Cause {
   readonly reason: string;
   readonly message: string;
@@ -129,7 +129,7 @@ export interface ErrorDetails {
   readonly [key: string]: unknown;
 }
 
-/** The wire shape of every error: Kubernetes' `v1 Status`. */
+/** The wire format of every error: Kubernetes' `v1 Status`. */
 export interface Status {
   readonly apiVersion: 'v1';
   readonly kind: 'Status';
@@ -141,7 +141,7 @@ export interface Status {
   readonly code?: number;
 }
 
-/** An operating error: has a code of {@link ERRORS} and a message that tells the user what is wrong. */
+/** An operating error, with a code from {@link ERRORS} and a message for the user. */
 export class TroupeError extends Error {
   override readonly name: string = 'TroupeError';
   readonly code: ErrorCode;
@@ -173,7 +173,7 @@ export class TroupeError extends Error {
   }
 }
 
-/** Rebuilds the typed error from its wire shape; unknown shapes become `INTERNAL`. */
+/** Rebuilds the typed error from its wire format. An unknown reason becomes `INTERNAL`. */
 export function fromStatus(status: Status): TroupeError {
   const given = status.details?.troupeCode;
   const code = isErrorCode(given) ? given : codeOfReason(status.reason);

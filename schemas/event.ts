@@ -1,5 +1,5 @@
-// The kind Event, of v1 and events.k8s.io/v1: something that happened to an object, as `describe` shows it. Not to be
-// confused with the events of machines.
+// The Event kind, in v1 and events.k8s.io/v1: a report about an object, as `describe` shows it. These are unrelated to
+// the events of xstate machines.
 
 import type * as t from 'io-ts';
 import { EVENT } from './columns/events.ts';

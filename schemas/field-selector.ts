@@ -1,5 +1,5 @@
-// Field selectors, the text of `--field-selector` (`status.phase!=Running,spec.nodeName=n1`), and matching
-// them against an object. Values are compared as text; a missing field is the empty text.
+// Parses field selectors such as `status.phase!=Running,spec.nodeName=n1`, and matches them against objects. Values are
+// compared as strings, and a missing field is the empty string.
 import * as E from 'fp-ts/lib/Either.js';
 import { TroupeError } from './errors.ts';
 import { quote } from './findings.ts';
@@ -16,12 +16,11 @@ export interface FieldRequirement {
 export type FieldSelector = readonly FieldRequirement[];
 
 const ALWAYS_SELECTABLE = ['metadata.name', 'metadata.namespace'];
-/** These are not stored while they are false. */
+/** These fields are omitted from the stored object when they are false. */
 const BOOLEANS = ['spec.hostNetwork', 'spec.unschedulable'];
 
 /**
- * Reads a field selector; with a kind, refuses fields objects of it cannot be selected by. Errors:
- * `BAD_REQUEST`.
+ * Parses a field selector. If a kind is given, rejects fields that are not selectable for it. Errors: `BAD_REQUEST`.
  */
 export function parseFieldSelector(text: string, kind?: Kind): E.Either<TroupeError, FieldSelector> {
   const requirements: FieldRequirement[] = [];
@@ -39,7 +38,7 @@ export function parseFieldSelector(text: string, kind?: Kind): E.Either<TroupeEr
   return E.right(requirements);
 }
 
-/** True when the object has all the values asked for. */
+/** Whether the object satisfies every requirement. */
 export function matchesFields(selector: FieldSelector, object: KubeObject): boolean {
   return selector.every(({ field, equal, value }) => (fieldText(object, field) === value) === equal);
 }
@@ -61,7 +60,7 @@ function refuse(message: string): E.Either<TroupeError, never> {
   return E.left(new TroupeError('BAD_REQUEST', message));
 }
 
-/** Splits at commas that have no backslash before them. */
+/** Splits at unescaped commas. */
 function splitTerms(text: string): string[] {
   return text.match(/(?:\\.|[^,\\])+/gs) ?? [];
 }
@@ -73,7 +72,7 @@ function parseTerm(term: string): FieldRequirement | undefined {
   return value === undefined ? undefined : { field: parts[1]!.trim(), equal: parts[2] !== '!=', value };
 }
 
-/** A backslash stands before comma, equals sign and backslash, and before nothing else. */
+/** A backslash may escape only a comma, an equals sign or a backslash. */
 function unescapeValue(text: string): string | undefined {
   if (/(?<!\\)(?:\\\\)*=/.test(text) || /\\(?![\\,=])/.test(text.replaceAll('\\\\', ''))) return undefined;
   return text.replace(/\\([\\,=])/g, '$1');

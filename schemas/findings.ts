@@ -1,16 +1,15 @@
-// Collects what is wrong with one object, in the words and order of Kubernetes' field errors
-// (`spec.containers[0].image: Required value`). It judges nothing itself; codecs and rules report into it.
+// Collects the validation errors of one object, with the wording and order of Kubernetes' field errors
+// (`spec.containers[0].image: Required value`). Codecs and rules report into it.
 import type { Cause } from './errors.ts';
 
-/** The first so many causes and unknown fields are reported; an object with more is refused all the same. */
+/** At most this many causes and unknown fields are listed. An object with more is still rejected. */
 const MAX_LISTED = 100;
 const MAX_QUOTED_CHARS = 500;
-/** Stands in errors for a value that is nobody's business: Kubernetes' words. */
+/** Replaces a confidential value in errors. The text is Kubernetes'. */
 export const REDACTED = '<secret contents redacted>';
 
 /**
- * Prints a value the way Kubernetes quotes it in an error: strings quoted, objects as JSON; long ones cut
- * off.
+ * Formats a value as Kubernetes quotes it in an error: strings in quotes, objects as JSON. Long values are truncated.
  */
 export function quote(value: unknown): string {
   if (value === undefined || value === null) return 'null';
@@ -22,23 +21,23 @@ function jsonOf(value: unknown): string {
   try {
     return JSON.stringify(value) ?? String(value);
   } catch {
-    // Nested beyond the stack, or a bigint: its kind is all that can be said.
+    // The value is nested too deeply, or is a bigint.
     return typeof value === 'object' ? '{…}' : String(value);
   }
 }
 
-/** What was found in one object. */
+/** The validation results for one object. */
 export class Findings {
   readonly causes: Cause[] = [];
-  /** Paths of fields that no codec knows. */
+  /** The paths of unknown fields. */
   readonly unknown: string[] = [];
   /** Returned to the client with a successful write. Each starts with a field path. */
   readonly warnings: string[] = [];
-  /** A value has the wrong type, so the rules that look at values cannot run. */
+  /** A value has the wrong type, so the rules that check values cannot run. */
   mistyped = false;
   private readonly confidential: readonly string[];
 
-  /** `confidential`: paths whose values are not to be quoted, nor what holds them. */
+  /** `confidential`: the paths whose values, and the values that contain them, are never quoted. */
   constructor(confidential: readonly string[] = []) {
     this.confidential = confidential;
   }
@@ -60,7 +59,7 @@ export class Findings {
     this.add('FieldValueInvalid', field, `Invalid value: ${this.quote(field, value)}: ${detail}`);
   }
 
-  /** Reports each of `details`; none means the value is fine. */
+  /** Reports one error for each of `details`, which is empty for a valid value. */
   invalidEach(field: string, value: unknown, details: readonly string[]): void {
     for (const detail of details) this.invalid(field, value, detail);
   }
@@ -107,7 +106,10 @@ export class Findings {
     if (this.warnings.length < MAX_LISTED && !this.warnings.includes(text)) this.warnings.push(text);
   }
 
-  /** For a rule that stored pod templates can break: refusing their pods would stop a running workload. */
+  /**
+   * Warns instead of rejecting. For rules that stored pod templates may violate, since rejecting their pods would stop
+   * a running workload.
+   */
   tolerateEach(field: string, details: readonly string[]): void {
     for (const detail of details) this.warn(`${field}: Kubernetes would reject this value: ${detail}`);
   }
@@ -120,19 +122,19 @@ export class Findings {
     return this.causes.length < MAX_LISTED && this.causes.every(isKnown);
   }
 
-  /** Takes in what was found in a part of the object, which stands at `path`. */
+  /** Adds the findings for the part of the object at `path`. */
   include(path: string, { causes, warnings }: Findings): void {
     for (const text of warnings) this.warn(child(path, text));
     for (const { reason, field, message } of causes) this.add(reason, child(path, field), message);
   }
 
-  /** All causes, those of the metadata first, as Kubernetes gives them. */
+  /** All causes, with those of the metadata first, as in Kubernetes. */
   inOrder(): Cause[] {
     const isMetadata = (cause: Cause) => cause.field.startsWith('metadata.');
     return [...this.causes.filter(isMetadata), ...this.causes.filter((cause) => !isMetadata(cause))];
   }
 
-  /** A key is no secret, and stands in the path anyway. */
+  /** A map key is not confidential, and already appears in the path. */
   private quote(field: string, value: unknown): string {
     const isHidden = this.confidential.some((path) => touches(path, field));
     return isHidden && !field.endsWith(`[${value}]`) ? quote(REDACTED) : quote(value);
@@ -145,20 +147,20 @@ export class Findings {
   }
 }
 
-/** True when one of the two paths is the other, or leads to it. */
+/** Whether the paths are equal, or one is a prefix of the other. */
 function touches(path: string, field: string): boolean {
   const leads = (to: string, from: string) =>
     to === from || from === '' || (to.startsWith(from) && ['.', '['].includes(to.charAt(from.length)));
   return leads(path, field) || leads(field, path);
 }
 
-/** `[a, b]` for several causes, the bare text for one: how Kubernetes joins them. */
+/** Joins causes as Kubernetes does: `[a, b]` for several, and the plain text for one. */
 export function causesText(causes: readonly Cause[]): string {
   const texts = causes.map((cause) => (cause.field ? `${cause.field}: ${cause.message}` : cause.message));
   return texts.length === 1 ? texts[0]! : `[${texts.join(', ')}]`;
 }
 
-/** `a.b`, where either may be empty. */
+/** Appends a field name to a path, which may be empty. */
 export function child(path: string, name: string): string {
   return path === '' ? name : `${path}.${name}`;
 }

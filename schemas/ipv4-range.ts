@@ -1,13 +1,13 @@
-// Ranges of IPv4 addresses in CIDR notation: cutting one into parts, whether two overlap, one lies in the other. Pure.
+// IPv4 ranges in CIDR notation: splitting into subnets, and tests for overlap and containment.
 import { TroupeError } from './errors.ts';
 
-/** Its addresses as numbers. */
+/** The first and last address, as numbers. */
 export interface Range {
   readonly first: number;
   readonly last: number;
 }
 
-/** All parts of `cidr` with the given prefix length, in order. */
+/** All subnets of `cidr` with the given prefix length, in order. */
 export function* rangesOf(cidr: string, prefix: number): Iterable<string> {
   const { first, last } = parseRange(cidr);
   const size = 2 ** (32 - prefix);
@@ -26,7 +26,7 @@ export function contains(outer: string, inner: string): boolean {
   return a.first <= b.first && b.last <= a.last;
 }
 
-/** The range as it is written, `192.168.77.1/24` → `192.168.77.0/24`; undefined when the text is none. */
+/** The canonical form of a CIDR: `192.168.77.1/24` → `192.168.77.0/24`. Undefined if the text is not a CIDR. */
 export function networkOf(cidr: string): string | undefined {
   try {
     const { first } = parseRange(cidr);
@@ -54,7 +54,7 @@ export function parseRange(cidr: string): Range {
   return { first, last: first + size - 1 };
 }
 
-/** `10.244.0.7` for its number. */
+/** Formats a numeric address in dotted notation, such as `10.244.0.7`. */
 export function dotted(number: number): string {
   return [24, 16, 8, 0].map((shift) => Math.floor(number / 2 ** shift) % 256).join('.');
 }

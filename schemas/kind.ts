@@ -1,5 +1,4 @@
-// What is known about a kind of object. A kind is data: adding one means writing one such value and putting
-// it into the table in kinds.ts.
+// The description of a kind of object. A kind is data: to add one, write such a value and list it in kinds.ts.
 import type { AnyType } from './any.ts';
 import type { Column } from './columns/column.ts';
 import type { JsonSchema } from './custom/json-schema.ts';
@@ -38,7 +37,7 @@ export interface Kind<Plural extends string = string> {
   readonly convertAll?: ConvertAll;
   /** Maps a field of `selectableFields` to its path in the stored version. */
   readonly storedField?: (field: string) => string;
-  /** Of a custom kind: its schema, and the revision of its definition. */
+  /** For a custom kind: its schema, and the revision of its definition. */
   readonly jsonSchema?: JsonSchema;
   readonly revision?: number;
   /** Returned with every write, for a deprecated version. */
@@ -86,7 +85,7 @@ export function resourceOf({ resource, plural }: Kind): string {
   return resource ?? plural;
 }
 
-/** The object in a version of its kind. */
+/** Converts the object to the given version of its kind. */
 export function inVersion(object: KubeObject, { apiVersion, convert }: Kind): KubeObject {
   return object.apiVersion === apiVersion ? object : (convert?.(object) ?? { ...object, apiVersion });
 }

@@ -1,4 +1,4 @@
-// The table of kinds, and finding a kind by the words users and objects have for it.
+// The table of built-in kinds, and lookup by name or by an object's type.
 
 import { RBAC_KINDS } from './access/rbac.ts';
 import { autoscalerKind } from './autoscaler/kind.ts';
@@ -99,7 +99,7 @@ export const SERVED_KINDS: readonly Kind[] = [
   })),
 ];
 
-/** Where a word is ambiguous, the kind that is listed first wins. */
+/** If a name is ambiguous, the kind that is listed first wins. */
 export class KindTable {
   readonly all: readonly Kind[];
   readonly #byWord = new Map<string, Kind>();
@@ -139,8 +139,8 @@ export class KindTable {
 export const BUILT_IN = new KindTable(SERVED_KINDS);
 
 /**
- * `pods`, `pod`, `po`, each alone and with group or version: `pods.v1`, `deployments.apps`,
- * `deployments.v1.apps`.
+ * The names of a kind, such as `pods`, `pod` and `po`, each also with its group or version: `pods.v1`,
+ * `deployments.apps`, `deployments.v1.apps`.
  */
 function wordsOf(kind: Kind): string[] {
   const [version, group] = kind.apiVersion.split('/').reverse();
@@ -154,7 +154,7 @@ function wordsOf(kind: Kind): string[] {
   return suffixes.flatMap((suffix) => names.map((name) => `${name}${suffix}`));
 }
 
-/** The kind a user means by `po`, `pod`, `pods`, `Pod` or `pods.v1`. */
+/** Finds a built-in kind by a name such as `po`, `pod`, `pods`, `Pod` or `pods.v1`. */
 export function findKind(word: string): Kind | undefined {
   return BUILT_IN.find(word);
 }

@@ -8,7 +8,7 @@ import { ValueReader } from './yaml/values.ts';
 
 export { toYaml } from './yaml/print.ts';
 
-/** Files larger than this are refused. The size of one object is limited further, by what NATS carries. */
+/** Larger files are rejected. The NATS payload size further limits each object. */
 export const MAX_MANIFEST_BYTES = 8 * 1024 * 1024;
 
 export interface ParseOptions {
@@ -22,9 +22,7 @@ export interface Manifest {
   readonly file: string;
   /** First line of the object, counted from 1. */
   readonly line: number;
-  /**
-   * Line of a field such as `spec.containers[0].image`; of the nearest one around it when it is not there.
-   */
+  /** The line of a field such as `spec.containers[0].image`, or of its nearest ancestor if the field is absent. */
   lineOf(path: string): number;
 }
 
@@ -46,7 +44,7 @@ export function parseManifests(
   }
 }
 
-/** The non-empty documents of a file, whatever they hold. Throws the errors of {@link parseManifests}. */
+/** The non-empty documents of a file, of any content. Throws the errors of {@link parseManifests}. */
 export function parseDocuments(text: string, file: string, options: ParseOptions = {}): Manifest[] {
   const { maxBytes = MAX_MANIFEST_BYTES, onWarning } = options;
   const sizeBytes = Buffer.byteLength(text);
@@ -101,7 +99,7 @@ function objectsIn(manifest: Manifest): Manifest[] {
   });
 }
 
-/** `spec.limits[cpu].x[0]` as its parts. */
+/** Splits a path such as `spec.limits[cpu].x[0]` into segments. */
 function segmentsOf(path: string): string[] {
   return [...path.matchAll(/\[([^\]]*)\]|([^.[\]]+)/g)].map((part) => part[1] ?? part[2]!);
 }
@@ -138,8 +136,7 @@ function fault(file: string, line: number, reason: string, cause?: unknown): Tro
 }
 
 /**
- * The same error with file and line before each cause: `web.yaml:7: spec.containers[0].image: Required
- * value`.
+ * Returns the error with the file and line before each cause: `web.yaml:7: spec.containers[0].image: Required value`.
  */
 export function locate(error: TroupeError, manifest: Manifest): TroupeError {
   const causes = error.details.causes ?? [];

@@ -1,6 +1,6 @@
-// What is known about a codec beside its type: description, format, list keys. It lives in a WeakMap, so that
-// any io-ts codec can carry it, ours or not. `describe` walks a codec at run time into a plain tree, from
-// which references, OpenAPI and `explain` are made.
+// Annotations of a codec, such as its description, format and list keys. They are stored in a WeakMap, so that any
+// io-ts codec can have them. `describe` converts a codec to a plain tree, from which the reference docs, OpenAPI and
+// `explain` are generated.
 import type * as t from 'io-ts';
 
 export interface Meta {
@@ -10,12 +10,12 @@ export interface Meta {
   readonly minimum?: number;
   readonly maximum?: number;
   readonly default?: unknown;
-  /** How lists merge when two writers apply: Kubernetes' words. */
+  /** How server-side apply merges the list, as in `x-kubernetes-list-type`. */
   readonly listType?: 'atomic' | 'set' | 'map';
   readonly mergeKey?: string;
-  /** By which the items of a list are told apart, where that takes more than `mergeKey`. */
+  /** The keys that identify the items of a list, if `mergeKey` alone does not. */
   readonly listMapKeys?: readonly string[];
-  /** Who sets one field of it sets all. */
+  /** Server-side apply treats the map as one value with one owner. */
   readonly mapType?: 'atomic';
   /** How a strategic merge patch changes the value, where that does not follow from `listType`. */
   readonly patchStrategy?: 'replace' | 'retainKeys' | 'merge,retainKeys';
@@ -24,17 +24,14 @@ export interface Meta {
 
 const METAS = new WeakMap<t.Any, Meta>();
 
-/**
- * Gives back the same codec with `about` beside it. The codec given is not touched, so shared ones can be
- * used.
- */
+/** Returns a copy of the codec with these annotations. The original is unchanged, so it can be shared. */
 export function meta<C extends t.Any>(codec: C, about: Meta | string): C {
   const copy: C = Object.assign(Object.create(Object.getPrototypeOf(codec)), codec);
   METAS.set(copy, { ...METAS.get(codec), ...(typeof about === 'string' ? { description: about } : about) });
   return copy;
 }
 
-/** What `meta` put beside this codec. */
+/** The annotations that `meta` attached to this codec. */
 export function metaOf(codec: t.Any): Meta {
   return METAS.get(codec) ?? {};
 }

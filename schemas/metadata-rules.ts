@@ -1,5 +1,4 @@
-// The rules for metadata that hold for every kind: names, labels, annotations, owners; and what of it may not
-// change.
+// Validates the metadata of every kind: names, labels, annotations, owner references and immutable fields.
 import { child, type Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
 import { labelErrors, labelValueErrors, qualifiedNameErrors, subdomainErrors } from './names.ts';
@@ -8,7 +7,7 @@ import type { KubeObject, ObjectMeta } from './object.ts';
 const ANNOTATIONS_MAX_BYTES = 256 * 1024;
 export const NOT_NEGATIVE = 'must be greater than or equal to 0';
 
-/** The reasons why `name` cannot name an object of this kind. */
+/** The reasons why `name` is not a valid name for an object of this kind. */
 export function nameErrors(kind: Kind, name: string): readonly string[] {
   return kind.nameErrors === undefined ? subdomainErrors(name) : kind.nameErrors(name);
 }
@@ -16,7 +15,7 @@ export function nameErrors(kind: Kind, name: string): readonly string[] {
 export function checkMetadata(object: KubeObject, kind: Kind, findings: Findings): void {
   const meta = object.metadata;
   if (meta.generateName) {
-    // What is made of it ends in random letters, so a hyphen at the end is fine.
+    // The generated name ends in random characters, so the prefix may end with a hyphen.
     const prefix = meta.generateName.replace(/-$/, 'a');
     findings.invalidEach('metadata.generateName', meta.generateName, nameErrors(kind, prefix));
   }

@@ -1,5 +1,5 @@
-// What names, labels and ports may look like, each answered with the reasons why a text is refused, in
-// Kubernetes' words; no reasons means it is fine.
+// Validates names, labels and ports. Each function returns Kubernetes' error messages, or an empty list for a valid
+// value.
 
 const LABEL = '[a-z0-9]([-a-z0-9]*[a-z0-9])?';
 const SUBDOMAIN = `${LABEL}(\\.${LABEL})*`;

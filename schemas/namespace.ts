@@ -32,7 +32,7 @@ export const namespaceStatus = struct(
 
 export type Namespace = KubeObject<t.TypeOf<typeof namespaceSpec>, t.TypeOf<typeof namespaceStatus>>;
 
-/** Every namespace has this label with its name, so that selectors can name it. */
+/** Every namespace has this label with its name, so that selectors can match it by name. */
 export const NAME_LABEL = 'kubernetes.io/metadata.name';
 
 export const namespaceKind: Kind<'namespaces'> = {

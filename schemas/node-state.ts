@@ -18,7 +18,7 @@ export function expelling(taints: readonly Taint[]): Taint[] {
   return taints.filter(({ effect }) => effect === 'NoExecute');
 }
 
-/** `True`, `False`, `Unknown`; a node that says nothing of it is not ready. */
+/** `True`, `False` or `Unknown`. A node without a Ready condition is not ready. */
 export function readinessIn(conditions: readonly NodeConditionState[]): string {
   return findCondition(conditions, 'Ready')?.status ?? 'False';
 }

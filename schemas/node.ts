@@ -48,7 +48,7 @@ export const nodeCondition = struct(
   { lastHeartbeatTime: time, lastTransitionTime: time, message: text, reason: text },
 );
 
-/** The condition of a node that cannot answer for addresses of load balancers: others are to. */
+/** The condition of a node that cannot announce load balancer addresses, so that other nodes take them over. */
 export const NO_BALANCING = 'LoadBalancersUnavailable';
 
 const systemInfo = struct(

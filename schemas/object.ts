@@ -1,5 +1,5 @@
-// What all Kubernetes objects have in common: the type of an object, its metadata, and their codecs. Nothing
-// here knows a particular kind.
+// The types and codecs that all Kubernetes objects share: the object itself and its metadata. Nothing here depends on a
+// particular kind.
 import { meta } from './meta.ts';
 import { anyText, anything, flag, int64, text, time } from './scalars.ts';
 import { list, map, type Shape, struct } from './shape.ts';
@@ -35,7 +35,7 @@ export interface ObjectMeta {
   managedFields?: Record<string, unknown>[];
 }
 
-/** Any object of any kind. Fields no codec knows are kept. */
+/** An object of any kind. Unknown fields are preserved. */
 export interface KubeObject<Spec = Record<string, unknown>, St = Record<string, unknown>> {
   apiVersion: string;
   kind: string;
@@ -112,7 +112,7 @@ export const objectMeta: Shape<ObjectMeta> = meta(
   'Metadata common to all objects.',
 ) as Shape<ObjectMeta>;
 
-/** The metadata of a template, from which objects with names of their own are made. */
+/** The metadata of a template, in which the name is optional. */
 export const templateMeta = struct('ObjectMeta', {}, { name: text, ...optionalMeta });
 
 /** A codec for a kind: the four fields of every object, with this spec and status. */

@@ -66,7 +66,7 @@ export function mapOf(valueRule: Rule, keyRule?: Rule): Rule {
   };
 }
 
-/** A value that `parse` accepts by returning something. */
+/** Reads a scalar with `parse`, which returns undefined for an invalid value. */
 export function scalar<T>(expected: string, parse: (value: unknown) => T | undefined): Read<T> {
   return (value, path, findings) => {
     const parsed = parse(value);

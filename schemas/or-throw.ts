@@ -1,15 +1,15 @@
-// The step from text to values ends here: outside schemas an Either is a value or a thrown TroupeError.
+// Unwraps the Either results of decoding. Code outside `schemas/` gets a value or a thrown TroupeError.
 import { type Either, isLeft } from 'fp-ts/lib/Either.js';
 import type * as t from 'io-ts';
 import { TroupeError } from './errors.ts';
 
-/** The right side, or the left side thrown. */
+/** Returns the right value, or throws the left. */
 export function orThrow<Value>(outcome: Either<TroupeError, Value>): Value {
   if (isLeft(outcome)) throw outcome.left;
   return outcome.right;
 }
 
-/** Decodes a message of the conversation between actors; throws BAD_REQUEST naming `what`. */
+/** Decodes a message between actors. Throws `BAD_REQUEST`, with `what` in the message. */
 export function decodeOrThrow<Value>(codec: t.Decoder<unknown, Value>, value: unknown, what: string): Value {
   const outcome = codec.decode(value);
   if (!isLeft(outcome)) return outcome.right;

@@ -1,13 +1,13 @@
-// Who controls an object: the one owner that says how many of it there are to be. Pure.
+// The controller reference of an object: the one owner that manages it.
 import type { KubeObject, OwnerReference } from './object.ts';
 
-/** The reference by which an object says that this one controls it. */
+/** Builds the owner reference that marks the given object as the controller. */
 export function controlledBy({ apiVersion, kind, metadata }: KubeObject): OwnerReference {
   const { name, uid = '' } = metadata;
   return { apiVersion, kind, name, uid, controller: true, blockOwnerDeletion: true };
 }
 
-/** Who controls the object; undefined: nobody. */
+/** The object's controller reference, if it has one. */
 export function controllerOf({ metadata }: Pick<KubeObject, 'metadata'>): OwnerReference | undefined {
   return metadata.ownerReferences?.find(({ controller }) => controller === true);
 }

@@ -1,5 +1,5 @@
-// The answer to `why`: where a pod may go and why not elsewhere. Data for people and programs; nothing is
-// stored as it is.
+// The response to `why`: which nodes a pod fits on, and why it does not fit on the others. It is computed on request
+// and not stored.
 
 /** The scheduling result for one node, as computed by a host. */
 export interface NodeVerdict {

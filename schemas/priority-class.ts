@@ -1,5 +1,4 @@
-// The kind PriorityClass, scheduling.k8s.io/v1: a rank for pods by name, and what the ranks of every cluster
-// are.
+// The PriorityClass kind, scheduling.k8s.io/v1, which gives a name to a pod priority, and the built-in system classes.
 import { PRIORITY_CLASS } from './columns/core.ts';
 import type { Findings } from './findings.ts';
 import type { Kind } from './kind.ts';
@@ -15,13 +14,13 @@ export interface PriorityClass extends KubeObject {
   readonly preemptionPolicy?: 'PreemptLowerPriority' | 'Never';
 }
 
-/** Ranks above are the system's own. */
+/** Higher priorities are reserved for the system. */
 const MOST_OF_USERS = 1_000_000_000;
 const SYSTEM = 'system-';
 
 export const PRIORITY_API_VERSION = 'scheduling.k8s.io/v1';
 
-/** Those that every cluster has, by name. */
+/** The classes that every cluster has, by name. */
 export const SYSTEM_CLASSES: Readonly<
   Record<string, { readonly value: number; readonly description: string }>
 > = {

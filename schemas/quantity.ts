@@ -1,13 +1,12 @@
-// Kubernetes' quantities: exact decimal numbers with a suffix (`500m`, `64Mi`, `1e3`). Values are bigints in
-// nano-units, so that nothing is ever rounded by floating point; what is finer than a nano rounds up, as in
-// Kubernetes.
+// Kubernetes quantities: exact decimal numbers with a suffix (`500m`, `64Mi`, `1e3`). Values are bigints in nano-units,
+// to avoid floating-point rounding. Anything finer than a nano-unit is rounded up, as in Kubernetes.
 
 const NANOS = 1_000_000_000n;
 const BINARY = ['', 'Ki', 'Mi', 'Gi', 'Ti', 'Pi', 'Ei'] as const;
 const DECIMAL = ['n', 'u', 'm', '', 'k', 'M', 'G', 'T', 'P', 'E'] as const;
 const SYNTAX = /^([+-]?)(\d+(?:\.\d*)?|\.\d+)([A-Za-z]*(?:[+-]?\d+)?)$/;
 const EXPONENT = /^[eE]([+-]?\d+)$/;
-/** 2^63-1 whole units: the most that Kubernetes keeps; more is capped. */
+/** Kubernetes caps quantities at 2^63-1 whole units. */
 const MAX_NANOS = (2n ** 63n - 1n) * NANOS;
 const MAX_LENGTH = 128;
 
@@ -28,7 +27,7 @@ export interface Quantity {
 
 export type ParsedQuantity = Quantity | { readonly ok: false; readonly message: string };
 
-/** Reads a quantity; never throws. */
+/** Parses a quantity. It never throws. */
 export function parseQuantity(text: string): ParsedQuantity {
   const parts = text.length > MAX_LENGTH ? null : SYNTAX.exec(text);
   if (parts === null) return { ok: false, message: WRONG_FORMAT };
@@ -83,7 +82,7 @@ function canonicalText(nanos: bigint, format: QuantityFormat): string {
   if (nanos === 0n) return '0';
   const size = nanos < 0n ? -nanos : nanos;
   const sign = nanos < 0n ? '-' : '';
-  // Kubernetes writes binary suffixes only for whole amounts of 1024 and more; below that it is decimal.
+  // Kubernetes uses binary suffixes only for whole amounts of at least 1024, and decimal ones otherwise.
   if (format === 'BinarySI' && size % NANOS === 0n && size >= 1024n * NANOS) {
     let whole = size / NANOS;
     let step = 0;
@@ -104,10 +103,7 @@ function canonicalText(nanos: bigint, format: QuantityFormat): string {
   return power === 0 ? `${sign}${amount}` : `${sign}${amount}e${power}`;
 }
 
-/**
- * The value in nano-units. Throws on text that is no quantity: use {@link parseQuantity} for what users
- * wrote.
- */
+/** The value in nano-units. Throws for an invalid quantity, so use {@link parseQuantity} for user input. */
 export function nanosOf(text: string): bigint {
   const parsed = parseQuantity(text);
   if (!parsed.ok) throw new RangeError(`${JSON.stringify(text)}: ${parsed.message}`);
@@ -143,7 +139,7 @@ export function bytesOf(text: string): number {
   return Number(roundUp(nanosOf(text), NANOS));
 }
 
-/** The text for a number of bytes: the largest binary suffix that is exact. */
+/** Formats a number of bytes with the largest binary suffix that is exact. */
 export function formatBytes(sizeBytes: number): string {
   return canonicalText(BigInt(Math.ceil(sizeBytes)) * NANOS, 'BinarySI');
 }

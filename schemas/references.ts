@@ -1,10 +1,10 @@
-// Small structs that several kinds use to point at other objects, and label selectors as objects.
+// The object references and label selectors that several kinds share.
 import type * as t from 'io-ts';
 import { meta } from './meta.ts';
 import { flag, quantity, text } from './scalars.ts';
 import { list, map, struct } from './shape.ts';
 
-/** Of references and selectors: the half of one and the half of another would be a third. */
+/** Marks references and selectors as atomic, because merging the fields of two would refer to something else. */
 export const WHOLE = { mapType: 'atomic' } as const;
 
 export const localObjectReference = meta(

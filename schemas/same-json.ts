@@ -1,7 +1,7 @@
 // Compares JSON values.
 import { isPlainObject } from './shape.ts';
 
-/** Deep equality of JSON values; the order of keys does not count. */
+/** Deep equality of JSON values, ignoring the order of keys. */
 export function sameJson(left: unknown, right: unknown): boolean {
   if (left === right) return true;
   if (Array.isArray(left) && Array.isArray(right)) {

@@ -1,5 +1,5 @@
-// The single values objects are made of: text, integers, flags, times, quantities, one-of-these words. Each
-// says in Kubernetes' wording what it expected. Ranges and formats of particular fields are rules, not types.
+// Codecs for scalar values: strings, integers, booleans, times, quantities and enums. Their errors use Kubernetes'
+// wording. The ranges and formats of particular fields are checked by rules, not by these codecs.
 import { parseQuantity } from './quantity.ts';
 import { ScalarShape } from './shape.ts';
 
@@ -36,7 +36,7 @@ export const flag = new ScalarShape<boolean>({
 
 export const int32 = integerShape('int32', -(2 ** 31), 2 ** 31 - 1);
 export const int64 = integerShape('int64', Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
-/** A moment in nanoseconds since 1970: larger than what is counted exactly, so the last digits mean nothing. */
+/** Nanoseconds since 1970. The value exceeds the safe integer range, so its last digits are imprecise. */
 export const epochNanos = integerShape('int64', 0, 2 ** 63 - 1);
 
 function integerShape(format: string, min: number, max: number): ScalarShape<number> {
@@ -71,7 +71,7 @@ export const intOrString = new ScalarShape<number | string>({
 
 const RFC3339 = /^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?(Z|[+-]\d{2}:\d{2})$/;
 
-/** A moment, RFC 3339. */
+/** An RFC 3339 timestamp. */
 export const time = new ScalarShape<string>({
   name: 'Time',
   type: 'string',
@@ -84,7 +84,7 @@ export const time = new ScalarShape<string>({
   },
 });
 
-/** An amount such as `500m` or `64Mi`; a bare number is taken too. Stored in canonical form. */
+/** A quantity such as `500m` or `64Mi`, or a number. It is stored in canonical form. */
 export const quantity = new ScalarShape<string>({
   name: 'Quantity',
   type: 'string',
@@ -102,7 +102,7 @@ export const quantity = new ScalarShape<string>({
   },
 });
 
-/** One of these words, and no other. */
+/** A string enum. */
 export function choice<W extends string>(...words: readonly W[]): ScalarShape<W> {
   return new ScalarShape<W>({
     name: words.map((word) => `"${word}"`).join(' | '),
@@ -118,7 +118,7 @@ export function choice<W extends string>(...words: readonly W[]): ScalarShape<W>
   });
 }
 
-/** A value of any shape; for fields whose content is not ours to judge. */
+/** Any value, for fields whose content is not validated. */
 export const anything = new ScalarShape<unknown>({
   name: 'any',
   type: 'any',

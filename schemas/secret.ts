@@ -1,5 +1,5 @@
-// The kind Secret: values by key that only those may see who are given them. Its values are quoted nowhere: not in
-// errors, notes or letters (`confidential`, `redact`). `stringData` is folded into `data` on every write.
+// The Secret kind: confidential key-value data. Its values are never quoted in errors, Events or dead letters
+// (`confidential`, `redact`). `stringData` is merged into `data` on every write.
 
 import { base64, bytesOfBase64, fromBase64, toBase64 } from './base64.ts';
 import { SECRET } from './columns/core.ts';
@@ -19,7 +19,7 @@ export interface Secret extends KubeObject {
   readonly immutable?: boolean;
 }
 
-/** The types that Kubernetes knows; others are free. */
+/** The types that Kubernetes defines. Any other type is allowed too. */
 export const SECRET_TYPE = {
   opaque: 'Opaque',
   token: 'kubernetes.io/service-account-token',
@@ -69,7 +69,7 @@ function fold({ stringData, ...object }: Secret): Secret {
   return { ...object, ...(hasData ? { data } : {}), type: object.type || SECRET_TYPE.opaque } as Secret;
 }
 
-/** The secret as it may be noted down: its keys, without their values. Takes what was not checked yet. */
+/** Returns the Secret with its keys but without their values, for logging. The input may be unvalidated. */
 function redact({ stringData, ...object }: KubeObject): KubeObject {
   const keys = [object.data, stringData].flatMap((one) => (isPlainObject(one) ? Object.keys(one) : []));
   const data = Object.fromEntries(keys.map((key) => [key, '']));
@@ -109,7 +109,7 @@ function checkSecret({ data = {}, type = '', metadata }: Secret, findings: Findi
   }
 }
 
-/** The parser's own words would quote the value. */
+/** Does not report the JSON parser's error message, because it would quote the value. */
 function checkJson(data: Readonly<Record<string, string>>, key: string, findings: Findings): void {
   const field = `data[${key}]`;
   if (!Object.hasOwn(data, key)) {

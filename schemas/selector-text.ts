@@ -1,5 +1,5 @@
-// Reads the text of a label selector into requirements. The grammar and the error texts are those of
-// Kubernetes. It knows the syntax only; whether keys and values are legal is checked in selector.ts.
+// Parses the text of a label selector into requirements, with Kubernetes' grammar and error messages. It checks only
+// the syntax. selector.ts validates the keys and values.
 import type { Requirement, SelectorOperator } from './selector.ts';
 
 const SYMBOLS = ['==', '!=', '=', '!', '(', ')', ',', '>', '<'] as const;
@@ -13,7 +13,7 @@ interface Token {
 
 class SyntaxFault extends Error {}
 
-/** The requirements, or the reason why the text cannot be read. */
+/** Returns the requirements, or the message of a syntax error. */
 export function parseRequirements(text: string): Requirement[] | string {
   try {
     return new SelectorText(tokensOf(text)).requirements();
@@ -96,7 +96,7 @@ class SelectorText {
     return this.expected(token, BINARY.join(', '), ', ');
   }
 
-  /** `(a,b)`; an empty place in it is the empty value. */
+  /** Parses `(a,b)`. An empty position is the empty value. */
   private set(): string[] {
     const open = this.next();
     if (open.text !== '(') this.expected(open, "'('", ' ');

@@ -1,6 +1,6 @@
-// Label selectors, in both forms Kubernetes has: the text of `-l` (`a in (x,y),!b,c!=d`) and the
-// LabelSelector object of specs. Both become a list of requirements that must all hold. Reading reports in
-// Kubernetes' words; matching never fails.
+// Label selectors in both of Kubernetes' forms: the text of `-l` (`a in (x,y),!b,c!=d`) and the LabelSelector object.
+// Both are parsed into a list of requirements that must all hold. Parse errors use Kubernetes' wording, and matching
+// never throws.
 
 import * as E from 'fp-ts/lib/Either.js';
 import type { Untyped } from './any.ts';
@@ -24,12 +24,12 @@ export interface Selector {
   readonly nothing?: boolean;
 }
 
-/** Selects every object: what an empty selector means. */
+/** Selects every object, like an empty selector. */
 export const EVERYTHING: Selector = { requirements: [] };
-/** Selects no object: what an absent LabelSelector means. */
+/** Selects no object, like an absent LabelSelector. */
 export const NOTHING: Selector = { requirements: [], nothing: true };
 
-/** Reads `app=web,tier in (front,back),!legacy`. Errors: `BAD_REQUEST`. */
+/** Parses a selector such as `app=web,tier in (front,back),!legacy`. Errors: `BAD_REQUEST`. */
 export function parseSelector(text: string): E.Either<TroupeError, Selector> {
   const parsed = parseRequirements(text);
   if (typeof parsed === 'string') return E.left(unparsable(parsed));
@@ -46,9 +46,7 @@ const OPERATORS: Readonly<Record<string, SelectorOperator>> = {
   DoesNotExist: '!',
 };
 
-/**
- * Reads a LabelSelector object; an absent one selects nothing, an empty one everything. Errors: `INVALID`.
- */
+/** Converts a LabelSelector object. An absent one selects nothing, and an empty one everything. Errors: `INVALID`. */
 export function selectorOf(object: LabelSelector | undefined | null): E.Either<TroupeError, Selector> {
   if (object === undefined || object === null) return E.right(NOTHING);
   const requirements: Requirement[] = Object.entries(object.matchLabels ?? {}).map(([key, value]) => ({
@@ -77,7 +75,7 @@ export function matches(selector: Selector, labels: Readonly<Record<string, stri
   return selector.requirements.every((requirement) => holds(requirement, labels ?? {}));
 }
 
-/** The shortest text that reads back as the same selector, by the order of keys as in Kubernetes. */
+/** Formats a selector as text that parses to the same selector, sorted by key as in Kubernetes. */
 export function formatSelector({ requirements }: Selector): string {
   const inOrder = requirements.toSorted(
     (left, right) => Number(left.key > right.key) - Number(left.key < right.key),
@@ -132,7 +130,7 @@ function unparsable(reason: string): TroupeError {
   return new TroupeError('BAD_REQUEST', `unable to parse requirement: ${reason}`);
 }
 
-/** Reports what is wrong with a LabelSelector inside a spec. */
+/** Validates a LabelSelector in a spec. */
 export function checkLabelSelector(
   selector: LabelSelector | undefined,
   path: string,

@@ -1,8 +1,7 @@
-// The io-ts types all codecs of objects are made of. io-ts' own combinators stop being fast at the size of a
-// Pod and strip or ignore unknown fields; a shape reads a value in one pass, reports everything wrong with it
-// with its path into Findings, keeps unknown fields and reports them, and drops nulls as Kubernetes does. A
-// shape never throws and never changes the value given to it. Each shape is a full io-ts Type, so it can
-// stand inside any other codec.
+// Shapes are the io-ts types from which all object codecs are built. io-ts' own combinators are slow for objects as
+// large as a Pod, and strip or ignore unknown fields. A shape reads a value in one pass, reports each error with its
+// path into Findings, keeps and reports unknown fields, and drops nulls as Kubernetes does. It never throws and never
+// modifies its input. Each shape is a full io-ts Type, so it can be used inside any other codec.
 
 import * as t from 'io-ts';
 import type { AnyType } from './any.ts';
@@ -12,8 +11,8 @@ import { UNSUPPORTED_FIELDS, type Unsupported } from './unsupported-fields.ts';
 export type Read<A> = (value: unknown, path: string, findings: Findings) => A;
 
 /**
- * An io-ts Type that reads with paths. `zero` is what a missing required value is taken for while checking
- * goes on.
+ * An io-ts Type whose errors have field paths. `zero` replaces a missing required value, so that validation can
+ * continue.
  */
 export class Shape<A> extends t.Type<A, A, unknown> {
   readonly _tag: string = 'Shape';
@@ -56,7 +55,7 @@ type StructOf<R extends Fields, O extends Fields> = Flat<
   { [K in keyof R]: t.TypeOf<R[K]> } & { [K in keyof O]?: t.TypeOf<O[K]> }
 >;
 
-/** One value: a string, a number, a quantity… `type` and `format` are OpenAPI's words. */
+/** A scalar, such as a string, number or quantity. `type` and `format` are those of OpenAPI. */
 export class ScalarShape<A> extends Shape<A> {
   override readonly _tag = 'ScalarShape';
   readonly type: string;
@@ -131,7 +130,7 @@ export class MapShape<A> extends Shape<Record<string, A>> {
   }
 }
 
-/** An object with these fields; others are kept and reported as unknown. */
+/** An object with these fields. Other fields are kept and reported as unknown. */
 export function struct<R extends Fields, O extends Fields>(name: string, required: R, optional: O) {
   return new StructShape<StructOf<R, O>>(name, required, optional);
 }
@@ -187,7 +186,7 @@ function readStruct(
   }
   for (const key of Object.keys(value)) {
     const given = value[key];
-    // What has no value is not there: it is gone as soon as the object is written down.
+    // An undefined field is absent, since JSON serialization drops it.
     if (given === undefined) continue;
     const shape = known.get(key);
     if (shape === undefined) {
@@ -206,9 +205,7 @@ function readStruct(
   return result;
 }
 
-/**
- * A missing struct is read as an empty one, so that the error names the field inside that is really missing.
- */
+/** A missing struct is read as an empty one, so that the error names the required field inside it. */
 function readMissing(shape: AnyShape, path: string, findings: Findings): unknown {
   if (shape.defaultsToZero) return shape.zero();
   if (shape instanceof StructShape) return shape.read({}, path, findings);

@@ -1,10 +1,10 @@
-// Numbers that may also be given as a share of a whole: `2` or `25%`.
+// Values that are either a number or a percentage: `2` or `25%`.
 import type { Findings } from './findings.ts';
 import { NOT_NEGATIVE } from './metadata-rules.ts';
 
 const PERCENT = /^\d+%$/;
 
-/** Reports what is neither a number of at least 0 nor a share. */
+/** Reports a value that is neither a non-negative number nor a percentage. */
 export function checkShare(amount: number | string | undefined, path: string, findings: Findings): void {
   if (typeof amount === 'number' && amount < 0) findings.invalid(path, amount, NOT_NEGATIVE);
   if (typeof amount !== 'string' || PERCENT.test(amount)) return;
@@ -12,7 +12,7 @@ export function checkShare(amount: number | string | undefined, path: string, fi
   findings.invalid(path, amount, `${form} (e.g. '1%', or '93%', regex used for validation is '[0-9]+%')`);
 }
 
-/** Reports a share of more than the whole. */
+/** Reports a percentage above 100%. */
 export function checkWithinWhole(
   amount: number | string | undefined,
   path: string,
@@ -22,7 +22,7 @@ export function checkWithinWhole(
   findings.invalid(path, amount, 'must not be greater than 100%');
 }
 
-/** The number that is meant; `round` tells which way a share of things that cannot be parted goes. */
+/** Resolves the value against a total. `round` is the rounding direction of a percentage. */
 export function shareOf(amount: number | string, of: number, round: 'up' | 'down'): number {
   if (typeof amount === 'number') return amount;
   const exact = (Number.parseInt(amount, 10) * of) / 100;

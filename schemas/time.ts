@@ -1,6 +1,6 @@
-// Times as Kubernetes writes them, made from epoch milliseconds. Formatting only: what time it is, the Clock tells.
+// Formats and parses timestamps and durations in Kubernetes' formats. The current time comes from a Clock.
 
-/** Most calls in a row format the same second. */
+/** Caches the last result, since consecutive calls mostly format the same second. */
 let last = { second: Number.NaN, text: '' };
 
 /** RFC 3339 in UTC with whole seconds, as in `creationTimestamp`. */
@@ -16,13 +16,13 @@ export function preciseTimestamp(ms: number): string {
   return `${timestamp(ms).slice(0, -1)}.${String(millis).padStart(3, '0')}Z`;
 }
 
-/** Epoch milliseconds of an RFC 3339 text; undefined when it is none. */
+/** Parses an RFC 3339 timestamp to epoch milliseconds. Undefined if it is invalid. */
 export function parseTimestamp(text: string): number | undefined {
   const ms = Date.parse(text);
   return Number.isNaN(ms) ? undefined : ms;
 }
 
-/** `250ms`, `5s`, `1m`, `1h30m`, `30` (seconds) as milliseconds; undefined when it is none of these. */
+/** Parses `250ms`, `5s`, `1m`, `1h30m` or `30` (seconds) to milliseconds. Undefined if the text is invalid. */
 export function parseDuration(text: string): number | undefined {
   if (/^\d+$/.test(text)) return Number(text) * 1_000;
   const units: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };

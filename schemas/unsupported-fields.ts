@@ -4,7 +4,7 @@ import type { AnyType } from './any.ts';
 
 export interface Unsupported {
   readonly warning: string;
-  /** Whether this decoded value asks for the missing feature. */
+  /** Whether this decoded value uses the unsupported feature. */
   readonly isUsed: (value: AnyType) => boolean;
 }
 
@@ -17,7 +17,7 @@ function unsupported(consequence: string, isUsed: Unsupported['isUsed'] = isSet)
   return { warning: `not supported by Troupe: ${consequence}`, isUsed };
 }
 
-/** The node refuses these: see actors/node/agent/container/unsupported.ts. */
+/** The node rejects pods with these fields: see actors/node/agent/container/unsupported.ts. */
 const blocks = (isUsed?: Unsupported['isUsed']) => unsupported('containers will not start', isUsed);
 const IGNORED = unsupported('the field has no effect');
 

@@ -1,5 +1,5 @@
-// What pods and nodes use: what a node's agent answers, and Kubernetes' metrics.k8s.io/v1beta1 shapes that users get.
-// Processor time is in billionths of a core, as Kubernetes writes it: `1500000n`.
+// Resource usage of pods and nodes: the agent's response, and the metrics.k8s.io/v1beta1 objects that users get. CPU
+// usage is in nanocores, as Kubernetes writes it: `1500000n`.
 import * as t from 'io-ts';
 
 const ContainerUse = t.type(
@@ -7,18 +7,18 @@ const ContainerUse = t.type(
     name: t.string,
     cpuNanoCores: t.number,
     memoryBytes: t.number,
-    /** On the node's disk: what it wrote to its own layer and to its log. */
+    /** Disk space used by the container's writable layer and its log. */
     storageBytes: t.number,
   },
   'ContainerUse',
 );
 
-/** Answer of a node: its own use, and that of each pod of which something is known. */
+/** An agent's response: the usage of its node, and of each pod that has measurements. */
 export const NodeUse = t.type(
   {
-    /** When it was measured: epoch milliseconds. */
+    /** The time of the measurement, in epoch milliseconds. */
     at: t.number,
-    /** Over how long processor time was measured. */
+    /** The interval over which CPU usage was measured. */
     windowMs: t.number,
     cpuNanoCores: t.number,
     memoryBytes: t.number,
@@ -45,7 +45,7 @@ interface Measured {
     readonly labels?: Readonly<Record<string, string>>;
     readonly creationTimestamp?: string;
   };
-  /** When it was measured, and over how long: `1s`. */
+  /** The time of the measurement, and its interval, such as `1s`. */
   readonly timestamp: string;
   readonly window: string;
 }

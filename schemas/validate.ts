@@ -1,5 +1,5 @@
-// The one door through which an object from outside comes in: finds its kind, decodes it, fills in defaults
-// and checks the rules, and words what is wrong as Kubernetes does. It never changes what it was given.
+// The single entry point for objects from outside: finds the object's kind, decodes it, sets defaults and checks the
+// rules. Errors use Kubernetes' wording. The input is never modified.
 
 import * as E from 'fp-ts/lib/Either.js';
 import { type Cause, TroupeError } from './errors.ts';
@@ -15,17 +15,17 @@ import { dropZeroValues, keepStoredZeroValues } from './zero-values.ts';
 export const MAX_DEPTH = 64;
 
 export interface Validated {
-  /** Decoded, with defaults; unknown fields are still in it. */
+  /** The decoded object with defaults. It still has its unknown fields. */
   readonly object: KubeObject;
-  /** `unknown field "spec.contaniers"`, when not strict. */
+  /** Such as `unknown field "spec.contaniers"`, if validation is not strict. */
   readonly warnings: string[];
 }
 
 /**
- * Decodes and checks an object of any kind of {@link KINDS}, or of the kind handed in.
+ * Decodes and validates an object of a kind in {@link KINDS}, or of the given kind.
  *
- * Errors: `BAD_REQUEST` when it is no object, names no kind, or (strict) has unknown fields; `UNSUPPORTED`
- * for a kind that is not served; `INVALID` with one cause a field otherwise.
+ * Errors: `BAD_REQUEST` if the value is not an object, has no kind, or has unknown fields in strict mode; `UNSUPPORTED`
+ * for a kind that is not served; otherwise `INVALID`, with one cause per field.
  *
  * @example
  * const result = validate(JSON.parse(body), { strict: true });
@@ -96,7 +96,7 @@ function hadErrors(stored: KubeObject, kind: Kind, findings: Findings): boolean 
   );
 }
 
-/** Checks that `after` may replace `before`; both as {@link validate} gave them. */
+/** Checks that `after` may replace `before`. Both must be results of {@link validate}. */
 export function validateUpdate(
   before: KubeObject,
   after: KubeObject,
@@ -144,7 +144,7 @@ function kindFor(value: unknown, own?: Kind): Kind | TroupeError {
   return kindOf({ apiVersion, kind }) ?? noMatch(apiVersion, kind);
 }
 
-/** A list or a string may hold Secrets. */
+/** Describes a value without its content, because a list or string may contain Secrets. */
 function outlineOf(value: unknown): string {
   if (Array.isArray(value) && value.length > 0) return '[…]';
   return typeof value === 'string' ? '"…"' : quote(value);
@@ -154,10 +154,7 @@ function noMatch(apiVersion: string, kind: string): TroupeError {
   return new TroupeError('UNSUPPORTED', `no matches for kind ${quote(kind)} in version ${quote(apiVersion)}`);
 }
 
-/**
- * Codecs keep what they do not know, so it is bounded here: deeper objects could not be written as JSON
- * again.
- */
+/** Limits the nesting depth. Codecs keep unknown fields, and a deeper object could not be serialized as JSON again. */
 export function isTooDeep(object: unknown): boolean {
   const waiting: [unknown, number][] = [[object, 0]];
   for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {

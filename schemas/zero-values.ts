@@ -1,6 +1,6 @@
 // In Kubernetes' Go types, `false`, `0`, `""`, `[]` and `{}` equal absence in every field that is not a pointer. The
-// protobuf tables say which fields those are, so this holds for each built-in kind that has a table. Statuses are
-// left as they are written.
+// protobuf tables identify those fields, so this applies to each built-in kind that has a table. Statuses are left
+// unchanged.
 import type { Kind } from './kind.ts';
 import { type Field, type Messages, messagesOf } from './protobuf/messages.ts';
 import { type AnyShape, isPlainObject, ListShape, ScalarShape, StructShape } from './shape.ts';
@@ -13,7 +13,7 @@ interface Rule {
   /** The zero value is not stored. */
   readonly isOmitted: boolean;
   readonly isQuantity?: boolean;
-  /** Of a struct, or of the structs in a list. */
+  /** The rules for the fields of a struct, or of the structs in a list. */
   readonly fields: Rules | undefined;
 }
 
@@ -33,8 +33,9 @@ export function withoutZeroValues<T>(value: T, type: GoType): T {
 
 // COMPAT(0.1.0): keeps the zero values of stored objects.
 /**
- * Where a field is zero in both objects, gives `decoded` the spelling of `stored`. An update then does not count as a
- * change, alter a template's hash or touch an immutable field, even if Troupe 0.1.0 stored `hostNetwork: false`.
+ * Where a field is zero in both objects, gives `decoded` the representation that `stored` has. An update then does not
+ * count as a change, alter a template's hash or touch an immutable field, even if Troupe 0.1.0 stored `hostNetwork:
+ * false`.
  */
 export function keepStoredZeroValues(stored: unknown, decoded: unknown, type: GoType): void {
   keep(stored, decoded, rulesOf(type));

@@ -1,4 +1,4 @@
-// What a request is authorized for, and Kubernetes' error for a denial.
+// The attributes by which a request is authorized, and Kubernetes' error for a denial.
 import { TroupeError } from '../errors.ts';
 import type { UserInfo } from './user.ts';
 

@@ -1,4 +1,4 @@
-// The review kinds of authentication.k8s.io and authorization.k8s.io. They are answered, never stored.
+// The review kinds of authentication.k8s.io and authorization.k8s.io. The API evaluates them and never stores them.
 import type * as t from 'io-ts';
 import { text } from '../scalars.ts';
 import { list, map, struct } from '../shape.ts';

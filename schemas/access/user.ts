@@ -1,4 +1,4 @@
-// The identity behind a request, and the users and groups that Kubernetes gives a meaning.
+// The identity of a request's user, and Kubernetes' well-known users and groups.
 
 /** Kubernetes' `authentication.k8s.io/v1` UserInfo. */
 export interface UserInfo {
@@ -14,7 +14,7 @@ export const AUTHENTICATED = 'system:authenticated';
 export const UNAUTHENTICATED = 'system:unauthenticated';
 export const ANONYMOUS = 'system:anonymous';
 
-/** The user of a request that arrives with unrestricted NATS credentials and names no other. */
+/** The user of a request that has unrestricted NATS credentials and does not impersonate another user. */
 export const ADMINISTRATOR: UserInfo = { username: 'admin', groups: [ADMINISTRATORS, AUTHENTICATED] };
 
 export function isAdministrator({ groups }: UserInfo): boolean {
@@ -28,7 +28,7 @@ export function serviceAccountUser(namespace: string, name: string): UserInfo {
   };
 }
 
-/** The ServiceAccount that a username stands for, if any. */
+/** The ServiceAccount that a username refers to, if any. */
 export function serviceAccountOf(username: string): { namespace: string; name: string } | undefined {
   const [, namespace, name] = /^system:serviceaccount:([a-z0-9-]+):([a-z0-9.-]+)$/.exec(username) ?? [];
   return namespace && name ? { namespace, name } : undefined;

@@ -1,4 +1,4 @@
-// Durations as kubectl shows them. Formatting only: what time it is comes from a Clock.
+// Formats durations as kubectl does. Callers pass the current time.
 import { parseTimestamp } from '../time.ts';
 
 const SECOND = 1_000;
@@ -7,7 +7,7 @@ const HOUR = 3_600;
 const DAY = 86_400;
 const YEAR = 365 * DAY;
 
-/** `5s`, `2m10s`, `3h`, `2d`: two units while the first is small. */
+/** `5s`, `2m10s`, `3h`, `2d`. A second unit is shown while the count of the first is small. */
 export function humanDuration(ms: number): string {
   const seconds = Math.trunc(ms / SECOND);
   if (seconds < -1) return '<invalid>';
@@ -32,7 +32,7 @@ function two(seconds: number, unit: number, name: string, small: number, smallNa
   return rest === 0 ? one(seconds, unit, name) : `${one(seconds, unit, name)}${rest}${smallName}`;
 }
 
-/** How long ago an RFC 3339 time was; `<unknown>` for none. */
+/** The time since an RFC 3339 timestamp, or `<unknown>` if there is none. */
 export function ageOf(time: string | undefined, nowMs: number): string {
   const ms = time === undefined ? undefined : parseTimestamp(time);
   return ms === undefined ? '<unknown>' : humanDuration(nowMs - ms);

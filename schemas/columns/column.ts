@@ -1,4 +1,4 @@
-// A column of `get`, and the two that most kinds have.
+// The type of a table column of `get`, and the Name and Age columns that most kinds have.
 import type { AnyType } from '../any.ts';
 import type { KubeObject } from '../object.ts';
 import { ageOf } from './age.ts';

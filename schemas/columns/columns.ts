@@ -1,4 +1,4 @@
-// The columns of a kind, for `troupe get` and for the tables that kubectl asks for.
+// The columns of a kind, for `troupe get` and for the Table responses that kubectl requests.
 import { columnsFor } from '../custom/printer-columns.ts';
 import type { Kind } from '../kind.ts';
 import type { Column } from './column.ts';
@@ -8,7 +8,7 @@ export function allColumnsOf({ columns, printerColumns }: Kind): readonly Column
   return columns ?? columnsFor(printerColumns);
 }
 
-/** Those that are printed, with their headers in capitals. */
+/** The columns to print, with upper-case headers. */
 export function columnsOf(kind: Kind, wide: boolean): Column[] {
   return allColumnsOf(kind)
     .filter((column) => wide || !column.wide)

@@ -1,4 +1,4 @@
-// The columns of the core kinds, as Kubernetes has them.
+// The table columns of the core kinds, as in Kubernetes.
 
 import { findCondition, isConditionTrue } from '../conditions.ts';
 import type { ConfigMap } from '../config-map.ts';

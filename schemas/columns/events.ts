@@ -1,4 +1,4 @@
-// Events in a table and in words: when they were seen, how often, of what and by whom. Formatting only.
+// Formats Events for tables and `describe`: their times, count, object and source.
 import type { Event } from '../event.ts';
 import type { KubeObject } from '../object.ts';
 import { ageOf } from './age.ts';
@@ -23,7 +23,7 @@ const OBJECT: Column = {
   cell: ({ involvedObject: { kind = '', name = '' } }: Event) => `${kind}/${name}`,
 };
 
-/** As `kubectl events` shows them, which differs from `kubectl get events`. */
+/** The columns of `kubectl events`, which differ from those of `kubectl get events`. */
 export function eventColumns(wide: boolean): Column[] {
   const others = new Map([SEEN, OBJECT].map((column) => [column.header, column]));
   return EVENT.filter((column) => wide || !column.wide)
@@ -45,7 +45,7 @@ export function lastSeen(event: Event): string | undefined {
   return event.series?.lastObservedTime ?? event.lastTimestamp ?? firstSeen(event);
 }
 
-/** Oldest first. Kubernetes writes whole seconds; within one the order in which they were stored decides. */
+/** Oldest first. Timestamps have whole seconds, so ties are ordered by resourceVersion. */
 export function byLastSeen(left: KubeObject, right: KubeObject): number {
   const [one, other] = [lastSeen(left as Event) ?? '', lastSeen(right as Event) ?? ''];
   if (one !== other) return one < other ? -1 : 1;

@@ -1,5 +1,4 @@
-// What kubectl shows of a pod in READY, STATUS and RESTARTS: one word that tells why a pod is not simply
-// running. Pure.
+// Computes the READY, STATUS and RESTARTS columns of a pod, as kubectl shows them.
 
 import { findCondition } from '../conditions.ts';
 import type { Pod } from '../pod/kind.ts';
@@ -43,7 +42,7 @@ export function summarise(pod: Pod, nowMs: number): PodSummary {
     sidecarTally,
   );
   if (!initializing || findCondition(pod.status?.conditions, 'Initialized')?.status === 'True') {
-    // Restarts of finished init containers do not matter any more; those of sidecars do.
+    // After initialization, only the restarts of sidecars count, not those of finished init containers.
     tally.restarts = sidecarTally.restarts;
     tally.lastRestartMs = sidecarTally.lastRestartMs;
     countContainers(pod, status.containerStatuses ?? [], tally);
@@ -60,7 +59,7 @@ export function summarise(pod: Pod, nowMs: number): PodSummary {
   };
 }
 
-/** True while an init container has not done its part; then it decides the word. */
+/** Returns true while an init container has not finished. That container then determines the status. */
 function countInits(
   statuses: readonly ContainerStatus[],
   total: number,
@@ -86,7 +85,7 @@ function countInits(
   return false;
 }
 
-/** The first container with something to tell wins, hence from the last to the first. */
+/** The first container that is waiting or terminated determines the status, so iterate in reverse. */
 function countContainers(pod: Pod, statuses: readonly ContainerStatus[], tally: Tally): void {
   let running = false;
   for (const container of [...statuses].reverse()) {

@@ -5,9 +5,9 @@ import type { Service } from '../service/kind.ts';
 
 const NONE = '<none>';
 const UNSET = '<unset>';
-/** Addresses in a cell. */
+/** The maximum number of addresses in a cell. */
 const MOST_SHOWN = 3;
-/** Of what a load balancer gave, without `-o wide`. */
+/** Load balancer addresses are truncated to this width, except with `-o wide`. */
 const WIDTH = 16;
 
 export function externalOf({ spec = {}, status }: Service, isWide = false): string {
@@ -38,7 +38,7 @@ export function selectorOf({ spec }: Service): string {
   return pairs.map(([name, value]) => `${name}=${value}`).join(',') || NONE;
 }
 
-/** `10.0.0.1:80,10.0.0.2:80`: what takes packets. */
+/** The ready addresses, such as `10.0.0.1:80,10.0.0.2:80`. */
 export function endpointsText({ subsets = [] }: Endpoints): string {
   const all = subsets.flatMap(({ addresses = [], ports = [] }) => {
     if (ports.length === 0) return addresses.map(({ ip }) => ip);
@@ -47,7 +47,7 @@ export function endpointsText({ subsets = [] }: Endpoints): string {
   return few(all) || NONE;
 }
 
-/** The same for the port of that name, of all slices of a Service. */
+/** The ready addresses for the named port, from all EndpointSlices of a Service. */
 export function sliceText(slices: readonly EndpointSlice[], port: string): string {
   if (slices.length === 0) return NONE;
   const all = slices.flatMap(({ endpoints, ports = [] }) => {

@@ -97,7 +97,7 @@ function completionsText({ spec, status }: Job): string {
   return parallelism > 1 ? `${succeeded}/1 of ${parallelism}` : `${succeeded}/1`;
 }
 
-/** How long it has run; undefined: it has not begun. */
+/** How long the Job has run, or undefined if it has not started. */
 export function jobDuration({ status }: Job, nowMs: number): string | undefined {
   const { startTime, completionTime } = status ?? {};
   if (startTime === undefined) return undefined;
@@ -127,7 +127,7 @@ const REVISION: readonly Column[] = [
   { header: 'Revision', cell: ({ revision }: ControllerRevision) => String(revision) },
 ];
 
-/** Between the name and the age, and behind it. */
+/** The columns between Name and Age for each kind. The `template` columns come after Age. */
 export const WORKLOADS = {
   deployment: DEPLOYMENT,
   replicaSet: REPLICA_SET,

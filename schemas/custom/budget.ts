@@ -49,7 +49,10 @@ export function withinBudget(budget: number, path: string, findings: Findings, w
   }
 }
 
-/** For compiling what is then cached. It was charged when its definition was written. */
+/**
+ * Runs `work` without charging, for compiling results that are cached. Their cost was charged when the definition was
+ * written.
+ */
 export function withoutCharge<T>(work: () => T): T {
   return runAs(undefined, work);
 }

@@ -1,4 +1,4 @@
-// What CEL's functions cost. Each call is charged before it runs, by the sizes of its arguments.
+// The cost model of CEL functions. Each call is charged before it runs, based on the sizes of its arguments.
 import type { CelFunc, CelList, CelValue } from '@bufbuild/cel';
 import { charge, VALUE_COST } from './budget.ts';
 import { libraries } from './libraries.ts';

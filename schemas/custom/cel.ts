@@ -177,7 +177,7 @@ function selected(schema: JsonSchema | undefined, field: string): JsonSchema | u
   return schema.properties[name];
 }
 
-/** How a rule spells a property that is no CEL identifier. */
+/** The escaped form in which a rule refers to a property whose name is not a CEL identifier. */
 function escaped(name: string): string {
   return RESERVED.has(name) ? `__${name}__` : name.replace(/__|[./-]/g, (found) => `__${ESCAPES[found]}__`);
 }

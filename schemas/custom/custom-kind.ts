@@ -1,4 +1,4 @@
-// The kind that a CustomResourceDefinition describes.
+// Builds a Kind from a CustomResourceDefinition.
 import { describe } from '../describe.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';

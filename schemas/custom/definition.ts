@@ -18,7 +18,7 @@ import { charge, DEFINITION_BUDGET, withinBudget } from './budget.ts';
 import { valueAt } from './printer-columns.ts';
 import { checkStructural, jsonSchema } from './structural.ts';
 
-/** On the definition of a kind whose actors run in a user's service. */
+/** The annotation on the definition of a kind whose actors run in a user's service. */
 export const HOSTED = 'troupe.dev/hosted';
 
 const names = struct(

@@ -26,7 +26,7 @@ function locate({ context }: t.ValidationError, root: string): { field: string; 
   let found = { field: root, expected: context[0]!.type.name };
   for (const [at, { key, type }] of context.slice(1).entries()) {
     const parent = context[at]!;
-    // The members of unions and intersections are numbered in the context, but are no fields.
+    // The context has an entry for each member of a union or intersection, but these are not fields.
     if ('types' in parent.type && !Array.isArray(parent.actual)) continue;
     const field = Array.isArray(parent.actual) ? `${found.field}[${key}]` : child(found.field, key);
     found = { field, expected: type.name };
@@ -34,7 +34,7 @@ function locate({ context }: t.ValidationError, root: string): { field: string; 
   return found;
 }
 
-/** The value without the fields that the codec does not list. */
+/** Returns the value without the fields that the codec does not list. */
 function known(value: unknown, { fields, items }: Description, path: string, findings: Findings): unknown {
   if (Array.isArray(value) && items)
     return value.map((item, at) => known(item, items, `${path}[${at}]`, findings));

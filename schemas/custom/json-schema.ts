@@ -49,7 +49,7 @@ function mapValues<A, B>(values: Readonly<Record<string, A>>, map: (value: A) =>
   return Object.fromEntries(Object.entries(values).map(([key, value]) => [key, map(value)]));
 }
 
-/** What server-side apply needs to know: the structure, and how lists and maps merge. */
+/** The description that server-side apply needs: the structure, and how lists and maps merge. */
 export function descriptionOf(schema: JsonSchema): Description {
   const { type = 'any', properties, additionalProperties: values, items } = schema;
   const listMapKeys = schema['x-kubernetes-list-map-keys'];

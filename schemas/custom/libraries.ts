@@ -37,7 +37,7 @@ export function libraries(): Libraries {
     re2: load('@bufbuild/re2'),
     programSize: (pattern) => new Parser(pattern, PERL).calcSize(Parser.parse(pattern, PERL)),
     newAjv(matches) {
-      // Ajv tells patterns apart by `toString`.
+      // Ajv distinguishes patterns by `toString`.
       const regExp = (pattern: string) => ({
         test: (text: string) => matches(pattern, text),
         toString: () => pattern,

@@ -19,7 +19,7 @@ export function valueAt(object: unknown, path: string): unknown {
   if (!path.startsWith('.') || /\.\.|\w\(|[$,]/.test(bare)) {
     throw new Error('must be a simple JSONPath that starts with a dot');
   }
-  // Kubernetes allows dashes, slashes and escaped dots in a member name; RFC 9535 wants them quoted.
+  // Kubernetes allows dashes, slashes and escaped dots in a member name. RFC 9535 requires them to be quoted.
   const quoted = path.replace(/"[^"]*"|'[^']*'|\.([A-Za-z_](?:\\\.|[\w/-])*)/g, (whole, member?: string) =>
     (member === undefined || /^\w+$/.test(member) ? whole : `['${member}']`).replaceAll('\\.', '.'),
   );

@@ -32,7 +32,7 @@ export function prune(value: unknown, schema: JsonSchema, path: string, findings
 
 const defaultedBySchema = new WeakMap<JsonSchema, [string, JsonSchema][]>();
 
-/** Cached, so that pruning takes time by the size of the object and not by that of its schema. */
+/** Cached, so that the time to prune depends on the size of the object and not on the size of its schema. */
 function defaultedFields(schema: JsonSchema): [string, JsonSchema][] {
   const fields =
     defaultedBySchema.get(schema) ??

@@ -34,7 +34,7 @@ export class Validator {
   private readonly programs = new Map<ValidationRule, Program>();
   private readonly messages = new Map<ValidationRule, Program>();
 
-  /** Charges a definition for what Ajv will compile when objects reach this node. */
+  /** Charges a definition for the code that Ajv will compile when objects reach this node. */
   chargeCompilation(schema: JsonSchema): void {
     const keywords = keywordsOf(schema);
     const text = JSON.stringify(keywords);
@@ -158,7 +158,7 @@ function keywordsOf(schema: JsonSchema): object {
   };
 }
 
-/** A branch of allOf, anyOf, oneOf or not is checked whole. */
+/** Converts a branch of allOf, anyOf, oneOf or not, including its nested schemas. */
 function branchOf(schema: JsonSchema): object {
   const { required, items, properties = {} } = schema;
   const fields = Object.entries(properties).map(([name, field]) => [name, branchOf(field)]);
@@ -170,7 +170,7 @@ function branchOf(schema: JsonSchema): object {
   };
 }
 
-/** Charges for what Ajv will do with the keywords of one node, except for its patterns. */
+/** Charges for Ajv's work on the keywords of one node, except for its patterns. */
 function chargeKeywords(value: unknown, schema: JsonSchema, isBranch = false): void {
   // A branch that fails creates an error.
   charge((isBranch ? 3 : 1) * VALUE_COST + (schema.required?.length ?? 0) * 2);

@@ -1,11 +1,11 @@
-// What leads from one object to another, as a JSON merge patch (RFC 7386). Pure.
+// Computes the JSON merge patch (RFC 7386) that turns one object into another.
 import { sameJson } from '../same-json.ts';
 
 type Json = Record<string, unknown>;
 
-/** Empty when they say the same. */
+/** Returns an empty patch if the objects are equal. */
 export function difference(before: Json, after: Json): Json {
-  // Maps, since a label or a key of a ConfigMap may be called like something that every object has.
+  // Use Maps, since a label or ConfigMap key may have the name of an Object.prototype property.
   const [old, fresh] = [valuesOf(before), valuesOf(after)];
   const gone = [...old.keys()].filter((key) => !fresh.has(key)).map((key) => [key, null] as const);
   const changed = [...fresh]

@@ -1,17 +1,17 @@
-// JSON patch, RFC 6902: a list of operations, of which all succeed or none is done.
+// JSON patch (RFC 6902): a list of operations that is applied atomically.
 
 import { TroupeError } from '../errors.ts';
 import { sameJson } from '../same-json.ts';
 import { isPlainObject } from '../shape.ts';
 import { MAX_DEPTH } from '../validate.ts';
 
-/** As many as Kubernetes takes. */
+/** The same limit as in Kubernetes. */
 const MAX_OPERATIONS = 10_000;
-/** All that `copy` may add, since each could double the object. */
+/** The total that `copy` operations may add, since each could double the object. */
 const MAX_COPIED_BYTES = 3 * 1024 * 1024;
 
 type Path = readonly string[];
-/** The document stands in an object, so that its root is a place like any other. */
+/** Wraps the document, so that its root has a parent like any other value. */
 type Holder = { document?: unknown };
 
 interface Operation {
@@ -40,9 +40,9 @@ const DONE = {
 } as const;
 
 /**
- * A changed copy of the document.
+ * Returns a patched copy of the document.
  *
- * Errors: `BAD_REQUEST` for what is no JSON patch, `INVALID` when an operation does not fit, `TOO_LARGE`.
+ * Errors: `BAD_REQUEST` for a malformed patch, `INVALID` if an operation cannot be applied, `TOO_LARGE`.
  */
 export function jsonPatch(document: unknown, patch: unknown): unknown {
   if (!Array.isArray(patch))
@@ -78,7 +78,7 @@ function operationOf(given: unknown): Operation {
   return { op: op as Operation['op'], path: pathOf(path), from: source, value };
 }
 
-/** Of a JSON pointer, RFC 6901: `/metadata/labels/a~1b`. */
+/** Parses a JSON pointer (RFC 6901), such as `/metadata/labels/a~1b`. */
 function pathOf(pointer: unknown): Path {
   if (typeof pointer !== 'string' || (pointer !== '' && !pointer.startsWith('/'))) {
     throw new TroupeError('BAD_REQUEST', `invalid JSON patch path: ${JSON.stringify(pointer)}`);
@@ -97,7 +97,7 @@ function at(holder: Holder, path: Path): unknown {
   return parent[key];
 }
 
-/** What holds the value and under which key; the value must be there. */
+/** The parent and key of a value, which must exist. */
 function placeOf(holder: Holder, path: Path): [Record<string | number, unknown>, string | number] {
   const parent = parentOf(holder, path);
   const key = Array.isArray(parent) ? indexOf(parent, path, parent.length - 1) : path.at(-1)!;

@@ -1,5 +1,5 @@
-// Merges the items of a list with those of a strategic merge patch, and puts them in order: those that the patch
-// names in its own, the others between them where they stood.
+// Merges a list with its strategic merge patch and orders the result. Items that the patch names follow the patch's
+// order, and the other items keep their relative positions.
 import { TroupeError } from '../errors.ts';
 import { isPlainObject } from '../shape.ts';
 
@@ -10,15 +10,15 @@ export interface ListPatch {
   readonly given: readonly Item[];
   readonly order: readonly Item[] | undefined;
   readonly leaving: readonly Item[] | undefined;
-  /** Absent for lists of single values. */
+  /** Absent for lists of primitives. */
   readonly mergeKey: string | undefined;
   readonly path: string;
   readonly merge: (item: Item, change: Item) => Item;
-  /** A new item without directives. */
+  /** Strips the directives from a new item. */
   readonly plain: (item: Item) => Item;
 }
 
-/** What an item is known by. Errors: `BAD_REQUEST` when it lacks the key. */
+/** The value that identifies an item. Errors: `BAD_REQUEST` if the item lacks the merge key. */
 export function keyOf(item: Item, mergeKey: string | undefined, path: string): unknown {
   if (mergeKey === undefined) return item;
   const key = isPlainObject(item) ? item[mergeKey] : undefined;
@@ -41,7 +41,7 @@ export function mergedList(patch: ListPatch): Item[] {
   return inOrder(merged, (order ?? changes).map(key), current.map(key), key);
 }
 
-/** Each change goes into the first item of its key; of a key that is not there yet, behind all others. */
+/** Merges each change into the first item with its key, or appends it if there is none. */
 function withChanges(old: readonly Item[], changes: readonly Item[], patch: ListPatch): Item[] {
   const { mergeKey, path, merge, plain } = patch;
   const items = [...old];

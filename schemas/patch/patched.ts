@@ -1,4 +1,4 @@
-// What a PATCH makes of an object, by the type of its body. Pure: whether the result may be stored is asked afterwards.
+// Applies the body of a PATCH request to an object, according to its media type. The caller validates the result.
 
 import { TroupeError } from '../errors.ts';
 import type { KubeObject } from '../object.ts';
@@ -7,7 +7,7 @@ import { jsonPatch } from './json-patch.ts';
 import { mergePatch } from './merge-patch.ts';
 import { strategicPatch } from './strategic.ts';
 
-/** The types of patches, by kubectl's names for them. */
+/** The patch media types, by kubectl's names for them. */
 export const PATCH_MEDIA_TYPES = {
   merge: 'application/merge-patch+json',
   json: 'application/json-patch+json',
@@ -35,13 +35,13 @@ export function patchTypeOf(contentType: string): PatchType {
 }
 
 /**
- * The object after a patch that {@link decodeBody} has read; neither of the two given is changed.
+ * Applies a patch that {@link decodeBody} has read, and returns the new object. The arguments are not modified.
  *
- * Errors: `BAD_REQUEST` for what is no such patch, `INVALID` for a JSON patch that does not fit the object,
- * `UNSUPPORTED_MEDIA` for another type.
+ * Errors: `BAD_REQUEST` for a malformed patch, `INVALID` for a JSON patch that cannot be applied to the object,
+ * `UNSUPPORTED_MEDIA` for an unknown media type.
  *
  * @example
- * patched(node, { spec: { unschedulable: true } }, 'application/strategic-merge-patch+json');
+ * applyPatch(node, { spec: { unschedulable: true } }, 'application/strategic-merge-patch+json');
  */
 export function patched(current: KubeObject, patch: unknown, contentType: string): KubeObject {
   const result = PATCHES[patchTypeOf(contentType)](current, patch);

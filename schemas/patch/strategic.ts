@@ -1,11 +1,12 @@
-// Strategic merge patch, Kubernetes' own: like a merge patch, but lists whose items have a key are merged item by item.
-// kubectl sends it for `apply` (the second time), `edit`, `set`, `rollout`, `taint` and `cordon`. How a list merges is
-// said beside its codec (`mergeKey`, `listType`, `patchStrategy`). Directives stand among the fields:
+// Kubernetes' strategic merge patch. It works like a merge patch, but lists whose items have a key are merged item by
+// item. kubectl sends it for `apply` of an existing object, `edit`, `set`, `rollout`, `taint` and `cordon`. The
+// annotations of a list's codec (`mergeKey`, `listType`, `patchStrategy`) define how it merges. Directives appear among
+// the fields:
 //
-//   $patch: replace | delete | merge             of the object that it stands in
-//   $retainKeys: [name, emptyDir]                all other fields of this object go
-//   $setElementOrder/containers: [{name: a}, …]  in which order the list is to be
-//   $deleteFromPrimitiveList/finalizers: [a]     what leaves a list of single values
+//   $patch: replace | delete | merge             applies to the object that contains it
+//   $retainKeys: [name, emptyDir]                removes all other fields of this object
+//   $setElementOrder/containers: [{name: a}, …]  sets the order of the list
+//   $deleteFromPrimitiveList/finalizers: [a]     removes values from a list of primitives
 import { TroupeError } from '../errors.ts';
 import { kindOf } from '../kinds.ts';
 import type { Description } from '../meta.ts';
@@ -20,7 +21,7 @@ const ORDER = '$setElementOrder/';
 const LEAVING = '$deleteFromPrimitiveList/';
 const DIRECTIVE = /^\$(patch$|retainKeys$|setElementOrder\/|deleteFromPrimitiveList\/)/;
 
-/** A changed copy of the object. Errors: `BAD_REQUEST`, naming the field. */
+/** Returns a patched copy of the object. Errors: `BAD_REQUEST`, naming the field. */
 export function strategicPatch(current: KubeObject, patch: Json): unknown {
   const kind = kindOf(current);
   return mergedObject(current, patch, kind && descriptionOf(kind), '');
@@ -39,7 +40,7 @@ function mergedObject(current: Json, patch: Json, about: Description | undefined
   return Object.fromEntries(values);
 }
 
-/** What the patch speaks of: fields, and lists of which it says only the order or what leaves them. */
+/** The fields that the patch affects, including lists for which it has only an order or delete directive. */
 function fieldsOf(patch: Json): Set<string> {
   const names = Object.keys(patch).map((key) => {
     const isOfList = key.startsWith(ORDER) || key.startsWith(LEAVING);
@@ -85,7 +86,7 @@ function listIn(patch: Json, key: string, path: string): unknown[] | undefined {
   throw refusal(path, `needs a list as the value of ${key.slice(0, key.indexOf('/'))}`);
 }
 
-/** The object without the fields that `$retainKeys` does not name. */
+/** The object with only the fields that `$retainKeys` lists. */
 function retained(current: Json, patch: Json, path: string): Json {
   const { $retainKeys } = patch;
   if ($retainKeys === undefined) return current;
@@ -96,7 +97,7 @@ function retained(current: Json, patch: Json, path: string): Json {
   return Object.fromEntries(Object.entries(current).filter(([name]) => keys.has(name)));
 }
 
-/** A new value as it is stored: without directives, nulls, and what is only there to be deleted. */
+/** Prepares a new value for storage: removes directives, nulls and items that are marked for deletion. */
 function plain(value: unknown): unknown {
   if (Array.isArray(value)) return value.filter((item) => !isOnlyDirective(item)).map(plain);
   if (!isPlainObject(value)) return value;
@@ -106,7 +107,7 @@ function plain(value: unknown): unknown {
 }
 
 const isLeaving = (value: unknown) => isPlainObject(value) && value.$patch === 'delete';
-/** In a list, `$patch: replace` is an item of its own. */
+/** In a list, `$patch: replace` is a separate item. */
 const isOnlyDirective = (item: unknown) =>
   isLeaving(item) || (isPlainObject(item) && item.$patch === 'replace');
 

@@ -1,17 +1,17 @@
-// How a value changes under a strategic merge patch, by what stands beside its codec.
+// Derives the strategic merge behavior of a field from the annotations of its codec.
 import type { Kind } from '../kind.ts';
 import { type Description, describe } from '../meta.ts';
 
 export interface Strategy {
-  /** In Kubernetes' words, as `x-kubernetes-patch-strategy` has them; absent for what simply follows its type. */
+  /** The value of `x-kubernetes-patch-strategy`. Absent if the field has the default strategy of its type. */
   readonly word?: string;
-  /** Otherwise the new value takes the place of the old one. */
+  /** If false, the new value replaces the old one. */
   readonly merges: boolean;
-  /** The field by which the items of a list are known; single values have none. */
+  /** The field that identifies the items of a list. Absent for a list of primitives. */
   readonly mergeKey?: string;
 }
 
-/** Objects merge and lists do not, unless more is said. */
+/** By default, objects merge and lists are replaced. */
 export function strategyOf(field: Description | undefined): Strategy {
   const { type = 'any', listType, mergeKey, patchStrategy } = field ?? {};
   if (type !== 'array') {

@@ -1,5 +1,6 @@
-// The three-way merge of client-side apply. It sets what the manifest has, removes what only the last applied manifest
-// had, and keeps the rest of the live object. Without a description, as for custom resources, lists are replaced.
+// The three-way merge of client-side apply. It sets the fields of the manifest, removes those that only the last
+// applied manifest had, and keeps the rest of the live object. Without a description, as for custom resources, lists
+// are replaced.
 import type { Description } from '../meta.ts';
 import { isPlainObject } from '../shape.ts';
 import { inOrder } from './lists.ts';
@@ -44,7 +45,7 @@ function mergeList(live: unknown[], last: unknown[], wanted: unknown[], about: D
         : item,
     );
   const short = mergeKey === undefined ? listMapKeys : [mergeKey];
-  // A port can be listed for both TCP and UDP. kubectl confuses the two; here the other keys tell them apart.
+  // A port can be listed for both TCP and UDP. kubectl confuses the two, but here the other list keys distinguish them.
   const isAmbiguous = [live, last, wanted].some(
     (list) => new Set(list.map((item) => keyOf(item, short))).size < list.length,
   );

@@ -1,4 +1,4 @@
-// Where a pod wants to run: node and pod affinity, tolerations, spreading.
+// A pod's scheduling constraints: node and pod affinity, tolerations and topology spread.
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
 import { labelSelector, WHOLE } from '../references.ts';

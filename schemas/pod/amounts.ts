@@ -1,24 +1,23 @@
-// What a pod asks for of one resource, and the most it may use: summed over its containers as Kubernetes does
-// it. Init containers run one after another beside the sidecars started before them, so the largest moment
-// counts. Pure.
+// Computes a pod's effective request and limit for one resource, as Kubernetes does. Init containers run one at a time,
+// alongside the sidecars started before them, so the peak counts. Pure.
 
 import { bytesOf, cpuMillis } from '../quantity.ts';
 import type { Container } from './container.ts';
 import type { PodSpec } from './pod-spec.ts';
 
-/** `cpu`, `memory`, `ephemeral-storage`, or what only some machines have. */
+/** `cpu`, `memory`, `ephemeral-storage`, or an extended resource. */
 export type Resource = string;
 type Amounts = Readonly<Record<string, string>> | undefined;
 type Parts = Pick<PodSpec, 'containers' | 'initContainers' | 'resources' | 'overhead'>;
 
-/** Thousandths of a core for `cpu`, bytes or pieces for the others; 0 when it is not asked for. */
+/** Returns millicores for `cpu`, and bytes or units for other resources. Returns 0 if the resource is not listed. */
 export function amountOf(amounts: Amounts, resource: Resource): number {
   const text = amounts?.[resource];
   if (text === undefined) return 0;
   return resource === 'cpu' ? cpuMillis(String(text)) : bytesOf(String(text));
 }
 
-/** A limit without a request is the request. */
+/** The request defaults to the limit. */
 export function requestOf({ resources }: Pick<Container, 'resources'>, resource: Resource): number {
   const asked = resources?.requests?.[resource] !== undefined;
   return amountOf(asked ? resources?.requests : resources?.limits, resource);
@@ -28,7 +27,7 @@ export function limitOf({ resources }: Pick<Container, 'resources'>, resource: R
   return amountOf(resources?.limits, resource);
 }
 
-/** What the node has to keep free for the pod. */
+/** The amount that the node must reserve for the pod. */
 export function podRequest(spec: Parts, resource: Resource): number {
   const { resources, overhead } = spec;
   const own = resources?.requests?.[resource] ?? resources?.limits?.[resource];
@@ -39,7 +38,7 @@ export function podRequest(spec: Parts, resource: Resource): number {
   return asked + amountOf(overhead, resource);
 }
 
-/** The most the pod may use; undefined when one of its containers is not bounded. */
+/** The pod's effective limit. Undefined when one of its containers has no limit. */
 export function podLimit(spec: Parts, resource: Resource): number | undefined {
   const { resources, overhead, containers = [], initContainers = [] } = spec;
   const added = amountOf(overhead, resource);

@@ -1,4 +1,4 @@
-// The rules for the containers of a pod, of all three sorts.
+// Validates a pod's regular, init and ephemeral containers.
 
 import { isAddress, NOT_ADDRESS } from '../addresses.ts';
 import type { Findings } from '../findings.ts';
@@ -142,7 +142,7 @@ function checkHostPorts(
 ): void {
   container.ports?.forEach((port, i) => {
     const at = `${path}.ports[${i}]`;
-    // In a template it may be absent: each pod is given it.
+    // A template may omit hostPort, because it is defaulted in each pod.
     if (spec.hostNetwork && port.hostPort && port.hostPort !== port.containerPort) {
       findings.invalid(
         `${at}.containerPort`,

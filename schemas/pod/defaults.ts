@@ -1,5 +1,4 @@
-// What Kubernetes fills in when a Pod leaves it out. Works on the object given, which is the caller's own
-// copy.
+// Kubernetes' defaults for a Pod. They are set in place, in the caller's copy.
 import type { Container } from './container.ts';
 import type { Pod } from './kind.ts';
 import type { PodSpec } from './pod-spec.ts';
@@ -10,7 +9,7 @@ import { VOLUME_SOURCES } from './volume.ts';
 const FILE_MODE = 0o644;
 const TOKEN_SECONDS = 3600;
 
-/** Fills in a Pod. */
+/** Sets the defaults of a Pod. */
 export function podDefaults(pod: Pod): Pod {
   const spec = pod.spec!;
   templateDefaults(spec);
@@ -23,7 +22,7 @@ export function podDefaults(pod: Pod): Pod {
   return pod;
 }
 
-/** Fills in what a template of pods has, too; the rest is filled in when a pod is made from it. */
+/** Sets the defaults that also apply to pod templates. The others are set when a pod is created from the template. */
 export function templateDefaults(spec: PodSpec): void {
   spec.restartPolicy ||= 'Always';
   spec.dnsPolicy ||= 'ClusterFirst';
@@ -38,11 +37,11 @@ export function templateDefaults(spec: PodSpec): void {
   for (const volume of spec.volumes ?? []) fillVolume(volume);
 }
 
-/** Taints of nodes that are away, which a pod bears for a while unless it says otherwise. */
+/** The taints of unavailable nodes, which every pod tolerates for a limited time by default. */
 const BORNE_FOR_A_WHILE = ['node.kubernetes.io/not-ready', 'node.kubernetes.io/unreachable'];
 const BORNE_SECONDS = 300;
 
-/** As the admission plugin DefaultTolerationSeconds. */
+/** Works like the DefaultTolerationSeconds admission plugin. */
 function fillTolerations(spec: PodSpec): void {
   for (const key of BORNE_FOR_A_WHILE) {
     const says = (spec.tolerations ?? []).some(

@@ -1,4 +1,4 @@
-// The rules for environment variables and where their values come from.
+// Validates environment variables and their sources.
 import type { Findings } from '../findings.ts';
 import { configKeyErrors, envNameErrors, qualifiedNameErrors, subdomainErrors } from '../names.ts';
 import type { Container, EnvFromSource, EnvVar } from './container.ts';
@@ -79,7 +79,7 @@ interface Amount {
   readonly divisor?: string;
 }
 
-/** For variables and files alike. */
+/** Validates a resourceFieldRef, of an environment variable or a downward API file. */
 export function checkAmount({ resource, divisor = '0' }: Amount, at: string, findings: Findings): void {
   if (resource === '') return;
   const isHuge = /^(limits|requests)\.hugepages-/.test(resource);

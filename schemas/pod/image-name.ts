@@ -1,8 +1,8 @@
-// The name of an image as Kubernetes reads it: registry, repository, tag, digest, and what is wrong with it in the
-// words that kubelet uses. Pure; whether there is such an image, the registry knows.
+// Parses an image name into registry, repository, tag and digest as Kubernetes does, with kubelet's error messages.
+// Pure; it does not check that the image exists.
 
 export interface ImageName {
-  /** The registry's host, `docker.io` where none is named. */
+  /** The registry host. Defaults to `docker.io`. */
   readonly registry: string;
   /** Registry and path, without tag and digest: `docker.io/library/nginx`. */
   readonly repository: string;
@@ -20,7 +20,7 @@ const DIGEST_LENGTH: Readonly<Record<string, number>> = { sha256: 64, sha384: 96
 const LONGEST_NAME = 255;
 const MALFORMED = 'invalid reference format';
 
-/** The parts of a name, or why it is none. */
+/** Returns the parts of the name, or the reason why it is invalid. */
 export function parseImageName(name: string): ImageName | { readonly problem: string } {
   if (/^[0-9a-f]{64}$/.test(name)) {
     return { problem: `invalid repository name (${name}), cannot specify 64-byte hexadecimal strings` };
@@ -43,7 +43,10 @@ export function parseImageName(name: string): ImageName | { readonly problem: st
   return problem ? { problem } : { registry, repository: `${registry}/${path}`, tag, digest };
 }
 
-/** A first part without dot, port and capital letter belongs to a name on docker.io. */
+/**
+ * The first component is a registry only if it is `localhost` or has a dot, a port or a capital letter. Otherwise the
+ * registry is docker.io.
+ */
 function splitRegistry(name: string): { registry: string; rest: string } {
   const slash = name.indexOf('/');
   const first = slash < 0 ? '' : name.slice(0, slash);

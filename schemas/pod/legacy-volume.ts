@@ -1,5 +1,5 @@
-// Volume sources of Kubernetes' former in-tree drivers. They are known, so that manifests naming them are
-// typed and not called unknown; a node says that it has no such driver when a pod asks for one.
+// The volume sources of Kubernetes' former in-tree drivers. They are declared so that manifests that use them decode
+// without unknown fields. A node reports a missing driver when a pod uses one.
 import { localObjectReference, secretReference } from '../references.ts';
 import { choice, flag, int32, text } from '../scalars.ts';
 import { type AnyShape, list, map, struct } from '../shape.ts';
@@ -94,13 +94,13 @@ const networkSources = (secretRef: AnyShape) => ({
   ),
 });
 
-/** In a pod, where secrets are of its namespace. */
+/** The variants for a pod, which reference Secrets in the pod's namespace. */
 export const legacyVolumeSources = {
   ...cloudSources(localObjectReference),
   ...networkSources(localObjectReference),
 };
 
-/** In a PersistentVolume, which has no namespace. */
+/** The variants for a PersistentVolume, which is cluster-scoped, so its Secret references have a namespace. */
 export const legacyPersistentSources = {
   ...cloudSources(secretReference),
   ...networkSources(secretReference),

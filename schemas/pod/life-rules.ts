@@ -1,9 +1,9 @@
-// The rules for how a pod's containers are started anew and ended: restart policies, back-off, hooks that take time.
+// Validates how a pod's containers restart and terminate: restart policies, back-off annotations and sleep hooks.
 import type { Findings } from '../findings.ts';
 import type { Container } from './container.ts';
 import type { Pod } from './kind.ts';
 
-/** Annotations that tune the back-off between restarts of one pod; seconds. */
+/** Annotations that tune the restart back-off of one pod, in seconds. */
 export const BACK_OFF_ANNOTATIONS = {
   base: 'troupe.dev/restart-backoff-base-seconds',
   most: 'troupe.dev/restart-backoff-max-seconds',
@@ -33,7 +33,7 @@ export function checkLife({ metadata, spec }: Pod, findings: Findings): void {
   });
 }
 
-/** Seconds of such an annotation, or undefined when it is none. */
+/** Parses a back-off annotation. Undefined if it is absent or invalid. */
 export function backOffSeconds(text: string | undefined): number | undefined {
   const seconds = text === undefined || text.trim() === '' ? Number.NaN : Number(text);
   return seconds >= LEAST_BACK_OFF_SECONDS && seconds <= MOST_BACK_OFF_SECONDS ? seconds : undefined;
@@ -73,7 +73,7 @@ function checkRules(container: Container, path: string, findings: Findings): voi
   });
 }
 
-/** A hook that only waits must leave some of the grace. */
+/** A sleep hook must fit into the termination grace period. */
 function checkSleep({ lifecycle }: Container, path: string, grace: number, findings: Findings): void {
   for (const hook of ['postStart', 'preStop'] as const) {
     const seconds = lifecycle?.[hook]?.sleep?.seconds;

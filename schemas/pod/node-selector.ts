@@ -6,12 +6,12 @@ interface Located {
   readonly labels: Readonly<Record<string, string>>;
 }
 
-/** True when one of the selector's terms holds for the node. */
+/** True when the node matches any of the selector's terms. */
 export function isSelectedBy({ nodeSelectorTerms }: NodeSelector, node: Located): boolean {
   return nodeSelectorTerms.some((term) => matchesTerm(term, node));
 }
 
-/** A term that asks for nothing matches no node. */
+/** An empty term matches no node. */
 export function matchesTerm(
   { matchExpressions = [], matchFields = [] }: NodeSelectorTerm,
   node: Located,

@@ -1,4 +1,4 @@
-// The rules for where a pod wants to run.
+// Validates a pod's scheduling constraints.
 import type { Findings } from '../findings.ts';
 import { checkLabels } from '../metadata-rules.ts';
 import { labelErrors, labelValueErrors, qualifiedNameErrors } from '../names.ts';
@@ -134,7 +134,7 @@ function checkPodTerm(term: PodAffinityTerm, path: string, findings: Findings): 
   });
 }
 
-/** Keys whose values are the pod's own narrow a selector down, so there has to be one, without the same key. */
+/** matchLabelKeys and mismatchLabelKeys extend a label selector, so one must be set and must not use the same keys. */
 function checkLabelKeys(
   keys: readonly string[],
   selector: LabelSelector | undefined,

@@ -11,7 +11,7 @@ import { volume } from './volume.ts';
 
 const atomic = { listType: 'atomic' } as const;
 const byName = { listType: 'map', mergeKey: 'name' } as const;
-/** Of an item only the source that was given last stays. */
+/** When a patch changes an item's source, the previous source is removed. */
 const retained = { ...byName, patchStrategy: 'merge,retainKeys' } as const;
 
 export const hostAlias = struct(

@@ -1,4 +1,4 @@
-// The rules for probes and lifecycle actions.
+// Validates probes and lifecycle handlers.
 import { child, type Findings } from '../findings.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
 import { headerErrors, portNameErrors, portNumberErrors } from '../names.ts';
@@ -14,7 +14,7 @@ const TIMES = [
 
 type Action = LifecycleAction & Pick<Probe, 'grpc'>;
 
-/** `single`: a success of this probe must count at once. */
+/** `single`: the probe is a liveness or startup probe, whose successThreshold must be 1. */
 export function checkProbe(probe: Probe, path: string, single: boolean, findings: Findings): void {
   checkAction(probe, path, findings);
   for (const field of TIMES) {
@@ -23,7 +23,7 @@ export function checkProbe(probe: Probe, path: string, single: boolean, findings
   }
   const grace = probe.terminationGracePeriodSeconds;
   if (grace !== undefined && !single) {
-    // The only probe that need not count at once ends nothing.
+    // A readiness probe never terminates the container.
     findings.invalid(
       child(path, 'terminationGracePeriodSeconds'),
       grace,
@@ -37,7 +37,7 @@ export function checkProbe(probe: Probe, path: string, single: boolean, findings
   }
 }
 
-/** Exactly one way of acting, and that one well-formed. */
+/** Checks that exactly one handler is set, and that it is valid. */
 export function checkAction(action: Action, path: string, findings: Findings): void {
   let count = 0;
   for (const way of ['exec', 'httpGet', 'tcpSocket', 'grpc', 'sleep'] as const) {

@@ -1,4 +1,4 @@
-// Probes and lifecycle actions of a container: what is asked of it from outside.
+// The probes and lifecycle handlers of a container.
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
 import { anyText, choice, int32, int64, intOrString, text } from '../scalars.ts';

@@ -1,5 +1,4 @@
-// A pod's quality of service and what follows from it for the kernel: whom it kills first when memory runs out. The
-// rules are kubelet's. Pure.
+// A pod's QoS class and the OOM score adjustment that follows from it, by kubelet's rules. Pure.
 
 import { isSidecar, limitOf, requestOf } from './amounts.ts';
 import type { Container } from './container.ts';
@@ -11,11 +10,14 @@ export type QosClass = NonNullable<PodStatus['qosClass']>;
 
 const GUARANTEED_ADJUST = -997;
 const BEST_EFFORT_ADJUST = 1_000;
-/** Pods of this priority and above belong to the node itself. */
+/** Pods with at least this priority are node-critical. */
 const CRITICAL_PRIORITY = 2_000_001_000;
 const RESOURCES = ['cpu', 'memory'] as const;
 
-/** Guaranteed: every container has limits for both and requests no less. BestEffort: nobody has anything. */
+/**
+ * Guaranteed: every container has CPU and memory limits equal to its requests. BestEffort: no container has any request
+ * or limit.
+ */
 export function qosClassOf(spec: PodSpec): QosClass {
   const own = spec.resources && [{ resources: spec.resources }];
   const all = own ?? containersOf(spec);
@@ -27,12 +29,12 @@ export function qosClassOf(spec: PodSpec): QosClass {
   return exact ? 'Guaranteed' : 'Burstable';
 }
 
-/** A pod that the node itself needs. */
+/** Whether the pod is node-critical. */
 export function isCritical({ priority = 0, priorityClassName }: PodSpec): boolean {
   return priority >= CRITICAL_PRIORITY || priorityClassName === 'system-node-critical';
 }
 
-/** The `oom_score_adj` of a container's processes, on a machine with so much memory. */
+/** The `oom_score_adj` of a container's processes on a machine with `memoryBytes` of memory. */
 export function oomScoreAdjustOf(spec: PodSpec, container: Container, memoryBytes: number): number {
   if (isCritical(spec)) return GUARANTEED_ADJUST;
   const qos = qosClassOf(spec);
@@ -40,12 +42,12 @@ export function oomScoreAdjustOf(spec: PodSpec, container: Container, memoryByte
   if (qos === 'BestEffort') return BEST_EFFORT_ADJUST;
   const adjust = burstable(requestOf(container, 'memory'), memoryBytes);
   if (!isSidecar(container)) return adjust;
-  // A sidecar is not to be killed before the container it serves.
+  // A sidecar must not be killed before the containers that it serves.
   const least = Math.min(...spec.containers.map((one) => requestOf(one, 'memory')));
   return Math.min(adjust, burstable(least, memoryBytes));
 }
 
-/** The more of the machine is asked for, the later it is killed; never as late or as soon as the other classes. */
+/** A larger memory request gives a lower score, always between those of Guaranteed and BestEffort. */
 function burstable(requestBytes: number, memoryBytes: number): number {
   const adjust = BEST_EFFORT_ADJUST - Math.floor((1_000 * requestBytes) / Math.max(1, memoryBytes));
   return Math.min(Math.max(adjust, BEST_EFFORT_ADJUST + GUARANTEED_ADJUST), BEST_EFFORT_ADJUST - 1);

@@ -1,4 +1,4 @@
-// The rules for requests and limits.
+// Validates resource requests and limits.
 import { child, type Findings } from '../findings.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
 import { qualifiedNameErrors } from '../names.ts';
@@ -37,7 +37,7 @@ export function checkResources(resources: ResourceRequirements, path: string, fi
   }
 }
 
-/** Amounts of the pod as a whole, and the claims of its containers. */
+/** Validates pod-level resources, the overhead, and the resource claims of the containers. */
 export function checkPodAmounts(spec: PodSpec, findings: Findings): void {
   if (spec.resources !== undefined) checkPodResources(spec.resources, findings);
   if (spec.overhead !== undefined) checkResources({ limits: spec.overhead }, 'spec.overhead', findings);
@@ -50,7 +50,7 @@ export function checkPodAmounts(spec: PodSpec, findings: Findings): void {
   }
 }
 
-/** What the pod as a whole may be given amounts of. */
+/** Pod-level resources support only cpu, memory and huge pages. */
 function checkPodResources(resources: ResourceRequirements, findings: Findings): void {
   const path = 'spec.resources';
   for (const list of ['limits', 'requests'] as const) {
@@ -99,7 +99,7 @@ function checkAmounts(amounts: Readonly<Record<string, string>>, path: string, f
   }
 }
 
-/** An amount of whole pages of the size that the name says. */
+/** The amount must be a multiple of the page size in the resource's name. */
 function checkHugePages(name: string, amount: string, field: string, findings: Findings): void {
   const size = parseQuantity(name.slice(HUGE_PAGES.length));
   const nanos = nanosOf(amount);
@@ -107,7 +107,7 @@ function checkHugePages(name: string, amount: string, field: string, findings: F
   if (nanos >= 0n) findings.invalid(field, amount, `${amount} is not positive integer multiple of ${name}`);
 }
 
-/** Resources that cannot be promised twice: huge pages and those of devices. */
+/** Whether the resource cannot be overcommitted: huge pages and extended resources. */
 function isFixed(name: string): boolean {
   return name.startsWith(HUGE_PAGES) || (name.includes('/') && !name.includes('kubernetes.io/'));
 }

@@ -1,4 +1,4 @@
-// The rules for a Pod as a whole. Those for its parts are in the files beside this one.
+// Validates a Pod. The rules for its parts are in the other `*-rules.ts` files of this folder.
 
 import { isAddress, NOT_ADDRESS } from '../addresses.ts';
 import type { Findings } from '../findings.ts';
@@ -19,7 +19,7 @@ const MAX_NAMESERVERS = 3;
 const MAX_SEARCHES = 32;
 const MAX_SEARCH_CHARS = 2_048;
 
-/** Reports everything Kubernetes refuses in a Pod. */
+/** Reports everything that Kubernetes rejects in a Pod. */
 export function checkPod(pod: Pod, findings: Findings): void {
   const spec = pod.spec!;
   warnAboutPod(pod, findings);
@@ -95,7 +95,7 @@ function checkDns(spec: PodSpec, findings: Findings): void {
     findings.invalid(`${path}.searches`, searches, detail);
   }
   searches.forEach((search, i) => {
-    // Search paths may be names of services, which may begin with an underscore, and may end at the root.
+    // A search domain may contain underscores, as SRV names do, and may end with a dot.
     const name = search.replace(/\.$/, '').replaceAll('_', 'a');
     if (search !== '.') findings.invalidEach(`${path}.searches[${i}]`, search, subdomainErrors(name));
   });

@@ -1,4 +1,4 @@
-// The rules for users, privileges and profiles.
+// Validates security contexts: user and group IDs, privileges, sysctls and profiles.
 import type { Findings } from '../findings.ts';
 import type { PodSecurityContext, SecurityContext } from './security.ts';
 
@@ -54,7 +54,7 @@ function checkIdentity(
   }
 }
 
-/** A path below the node's folder of profiles. */
+/** The path must stay inside the node's profile directory. */
 function checkDescending(profile: string | undefined, path: string, findings: Findings): void {
   if (!profile) return;
   if (profile.startsWith('/')) findings.invalid(path, profile, 'must be a relative path');

@@ -1,4 +1,4 @@
-// Users, capabilities and confinement of a pod and its containers.
+// The security contexts of a pod and its containers: users, capabilities and security profiles.
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
 import { anyText, choice, flag, int64, text } from '../scalars.ts';

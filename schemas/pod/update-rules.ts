@@ -1,4 +1,4 @@
-// What may change in the spec of a Pod that exists: little, since its containers already run.
+// Validates updates of a Pod's spec. Few fields are mutable, since its containers are already running.
 import { changesOf, listed } from '../changes.ts';
 import type { Findings } from '../findings.ts';
 import type { Toleration } from './affinity.ts';
@@ -11,7 +11,7 @@ const MAY_CHANGE =
   '`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to existing tolerations),' +
   '`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was previously negative)';
 
-/** Reports changes Kubernetes refuses. */
+/** Reports the changes that Kubernetes rejects. */
 export function checkPodUpdate(before: Pod, after: Pod, findings: Findings): void {
   const [was, is] = [before.spec!, after.spec!];
   for (const field of ['containers', 'initContainers'] as const) {
@@ -32,7 +32,7 @@ export function checkPodUpdate(before: Pod, after: Pod, findings: Findings): voi
   if (changes.length > 0) findings.forbidden('spec', listed(MAY_CHANGE, changes));
 }
 
-/** Reports fields that only an existing pod can get. */
+/** Reports fields that may not be set when a pod is created. */
 export function checkNewPod({ spec }: Pod, findings: Findings): void {
   if (spec!.ephemeralContainers?.length) {
     findings.forbidden(
@@ -77,7 +77,7 @@ function checkTolerations(was: readonly Toleration[], is: readonly Toleration[],
   }
 }
 
-/** The new spec with everything that may change set back to what it was. */
+/** The new spec with every mutable field reset to its old value. */
 function withoutAllowed(was: PodSpec, is: PodSpec): PodSpec {
   const images = (next: Container[] | undefined, old: Container[] | undefined) =>
     next?.map((container, i) => ({ ...container, image: old?.[i]?.image }));
@@ -93,7 +93,7 @@ function withoutAllowed(was: PodSpec, is: PodSpec): PodSpec {
     terminationGracePeriodSeconds: graceAllowed
       ? was.terminationGracePeriodSeconds
       : is.terminationGracePeriodSeconds,
-    // While a pod is gated, where it may go can still be narrowed.
+    // While a pod has scheduling gates, its node selector and affinity may still be narrowed.
     ...(gated ? { nodeSelector: was.nodeSelector, affinity: was.affinity } : {}),
   };
 }

@@ -3,7 +3,7 @@
 import type { KubeObject } from '../object.ts';
 import type { Volume } from './volume.ts';
 
-/** The name of the claim that a pod's volume stands for; undefined for volumes of other kinds. */
+/** Returns the name of the claim behind a pod's volume, or undefined for other volume types. */
 export function claimNameOf({ metadata }: Pick<KubeObject, 'metadata'>, volume: Volume): string | undefined {
   const { name, persistentVolumeClaim, ephemeral } = volume;
   return persistentVolumeClaim?.claimName ?? (ephemeral && `${metadata.name}-${name}`);

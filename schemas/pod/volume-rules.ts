@@ -1,4 +1,4 @@
-// The rules for volumes and their mounts.
+// Validates a pod's volumes and volume mounts.
 import { child, type Findings } from '../findings.ts';
 import { labelErrors, subdomainErrors } from '../names.ts';
 import { nanosOf } from '../quantity.ts';
@@ -20,7 +20,7 @@ const FILE_FIELDS = [
 const MIN_TOKEN_SECONDS = 600;
 const MAX_TOKEN_SECONDS = 2 ** 32;
 
-/** `pod`: its name, if it has one already. */
+/** `pod` is the pod's name, or empty if it has none yet. */
 export function checkVolumes(spec: PodSpec, pod: string, findings: Findings): void {
   const names = new Set<string>();
   spec.volumes?.forEach((volume, i) => {
@@ -181,7 +181,7 @@ function checkRelative(file: string, path: string, findings: Findings): void {
   else checkNoParent(file, path, findings);
 }
 
-/** Names that begin with `..` are those by which a tree is exchanged as a whole. */
+/** Names that start with `..` are reserved for the atomic update of the volume's directory. */
 function checkFile(file: string, path: string, findings: Findings): void {
   checkRelative(file, path, findings);
   const isReserved = file.startsWith('..') && !file.split('/').includes('..');

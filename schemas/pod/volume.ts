@@ -158,7 +158,7 @@ const sources = {
   secret: meta(secretVolume, 'Files from a Secret.'),
 };
 
-/** The fields of a volume of which exactly one must be given. */
+/** The source fields of a volume. Exactly one must be set. */
 export const VOLUME_SOURCES: readonly string[] = [
   ...Object.keys(sources),
   ...Object.keys(legacyVolumeSources),

@@ -1,4 +1,4 @@
-// Parses the tables of Kubernetes' types (fields/): a message is a map from numbers to fields.
+// Parses the field tables in fields/. A message is a map from field numbers to fields.
 
 import { ADMISSIONREGISTRATION } from './fields/admissionregistration.ts';
 import { APPS } from './fields/apps.ts';
@@ -20,19 +20,19 @@ import { STORAGE } from './fields/storage.ts';
 import { VOLUMES } from './fields/volumes.ts';
 
 export interface Field {
-  /** `*` for a message whose fields are written into the one around it. */
+  /** `*` for a message whose fields are inlined in JSON. */
   readonly name: string;
-  /** A scalar of Protocol Buffers, `body` for bytes as they are, or the name of a message. */
+  /** A Protocol Buffers scalar type, `body` for raw bytes, or the name of a message. */
   readonly type: string;
   readonly many?: 'list' | 'map';
-  /** JSON has it also when it is empty. */
+  /** The field appears in JSON even when it is empty. */
   readonly keepsEmpty: boolean;
   /** Its zero value differs from absence. */
   readonly isPointer: boolean;
 }
 
 export type Message = ReadonlyMap<number, Field>;
-/** By name. A group sees its own messages first, then those of `v1` and those that all share. */
+/** Messages by name. A group's own messages take precedence over those of `v1` and the shared ones. */
 export type Messages = ReadonlyMap<string, Message>;
 
 const FIELD = /^([\w*]+)=(\d+)(?::(\w+))?(\[\]|\{\})?([!~])?$/;

@@ -1,8 +1,8 @@
-// What a host tells a node about NetworkPolicies: the rules for its pods, with selectors and port names resolved.
-// Nodes therefore need no access to other nodes' pods, and no text from a manifest reaches the packet filter.
+// The NetworkPolicy rules that a host sends to a node for its pods, with selectors and port names resolved. Nodes
+// therefore need no access to other nodes' pods, and no text from a manifest reaches the packet filter.
 import * as t from 'io-ts';
 
-/** The first and last port, or IPv4 address as a number. */
+/** An inclusive range of ports, or of IPv4 addresses as numbers. */
 const Span = t.tuple([t.number, t.number]);
 export type Span = t.TypeOf<typeof Span>;
 

@@ -16,14 +16,17 @@ export const NodeClaim = t.intersection(
 );
 export type NodeClaim = t.TypeOf<typeof NodeClaim>;
 
-/** Answer to a claim. All that a granted machine says carries the epoch in the header `Troupe-Epoch`. */
+/**
+ * The reply to `node.claim`. A machine that holds the name sends its epoch in the `Troupe-Epoch` header of every
+ * request.
+ */
 export const NodeClaimAnswer = t.intersection(
   [t.type({ granted: t.boolean }), t.partial({ epoch: t.number, holder: meta(t.string, 'Its address.') })],
   'NodeClaimAnswer',
 );
 export type NodeClaimAnswer = t.TypeOf<typeof NodeClaimAnswer>;
 
-/** A machine, and its boot: one that has booted anew runs nothing of what ran before. */
+/** A machine and its boot ID. After a reboot, none of its earlier containers are running. */
 export interface Holder {
   readonly machine: string;
   readonly boot: string;
@@ -35,6 +38,6 @@ export interface Held {
   readonly epoch?: number;
   /** Epoch milliseconds of the grant. */
   readonly heldAt?: number;
-  /** Another machine asks for the name: the silence of its holder is noticed sooner. */
+  /** Another machine has requested the name, which shortens the holder's heartbeat timeout. */
   readonly contested?: Holder & { readonly at: number };
 }

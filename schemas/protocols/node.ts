@@ -1,13 +1,13 @@
-// The conversation between a Pod actor and a node's agent, as codecs. The Pod speaks on `node.<node>.<verb>`,
-// the agent on the Pod's mailbox. Everything is level-triggered: each message says what is, so that a lost,
-// doubled or late one does no harm.
+// The protocol between a Pod actor and a node's agent, as codecs. The Pod sends requests to `node.<node>.<verb>`, and
+// the agent reports to the Pod's mailbox. It is level-triggered: each message carries the current state, so lost,
+// duplicated or delayed messages are harmless.
 import * as t from 'io-ts';
 import { meta } from '../meta.ts';
 
 export const HostPort = t.type({ port: t.number, protocol: t.string, hostIP: t.string }, 'HostPort');
 export type HostPort = t.TypeOf<typeof HostPort>;
 
-/** What a pod asks of a node, summed over its containers. */
+/** A pod's resource requests, summed over its containers. */
 export const PodRequests = t.intersection(
   [
     t.type({ cpuMillis: t.number, memoryBytes: t.number, hostPorts: t.array(HostPort) }),
@@ -23,10 +23,7 @@ export const PodRequests = t.intersection(
 );
 export type PodRequests = t.TypeOf<typeof PodRequests>;
 
-/**
- * Pods that another does not want beside it on one node: in one of these namespaces, with labels that meet
- * all this.
- */
+/** An anti-affinity term: the pods in one of these namespaces whose labels meet all requirements. */
 export const RepelledPods = t.type(
   {
     namespaces: t.array(t.string),
@@ -36,7 +33,7 @@ export const RepelledPods = t.type(
 );
 export type RepelledPods = t.TypeOf<typeof RepelledPods>;
 
-/** A whole number that fits: JSON can write larger ones, which would come back as null. */
+/** A safe integer. JSON allows larger numbers, which would be serialized again as null. */
 const Counter = new t.Type<number>(
   'integer',
   (value): value is number => Number.isSafeInteger(value),
@@ -44,7 +41,7 @@ const Counter = new t.Type<number>(
   t.identity,
 );
 
-/** `offer`: may this pod come to you? The promise is kept for {@link PROMISE_MS}. */
+/** `offer`: asks the node to reserve resources for a pod. The reservation lasts {@link PROMISE_MS}. */
 export const Offer = t.intersection(
   [
     t.type({
@@ -67,7 +64,7 @@ export const Offer = t.intersection(
 );
 export type Offer = t.TypeOf<typeof Offer>;
 
-/** Answer to an offer; the reasons are all there are, in Kubernetes' words, such as `Insufficient cpu`. */
+/** The reply to an offer. A refusal lists all reasons with Kubernetes' messages, such as `Insufficient cpu`. */
 export const OfferAnswer = t.intersection(
   [
     t.type({ granted: t.boolean }),
@@ -77,7 +74,7 @@ export const OfferAnswer = t.intersection(
 );
 export type OfferAnswer = t.TypeOf<typeof OfferAnswer>;
 
-/** `run`: this pod is bound to you; make it so. Repeated until the pod's status is reported. */
+/** `run`: runs a pod that is bound to the node. Repeated until the pod's status is reported. */
 export const Run = t.intersection(
   [
     t.type({ pod: t.UnknownRecord, fence: t.number }),
@@ -90,7 +87,7 @@ export const Run = t.intersection(
 );
 export type Run = t.TypeOf<typeof Run>;
 
-/** `stop`: end this pod. The agent answers `gone: true` when it has nothing of it. */
+/** `stop`: terminates a pod. The agent replies with `gone: true` once the pod is fully removed. */
 export const Stop = t.type(
   {
     uid: t.string,
@@ -127,25 +124,25 @@ export type LogsRequest = t.TypeOf<typeof LogsRequest>;
 const ContainerTarget = t.type({ uid: t.string, namespace: t.string, name: t.string, container: t.string });
 const Terminal = t.partial({ stdin: t.boolean, tty: t.boolean });
 
-/** `attach`: a stream joined to the running container's own process. */
+/** `attach`: a stream connected to a running container's main process. */
 export const AttachRequest = t.intersection([ContainerTarget, Terminal], 'AttachRequest');
 export type AttachRequest = t.TypeOf<typeof AttachRequest>;
 
-/** `exec`: a stream joined to a command that is run in the container, and ends with the stream. */
+/** `exec`: a stream connected to a command in the container. The command ends with the stream. */
 export const ExecRequest = t.intersection(
   [ContainerTarget, t.type({ command: t.array(t.string) }), Terminal],
   'ExecRequest',
 );
 export type ExecRequest = t.TypeOf<typeof ExecRequest>;
 
-/** `portforward`: a stream joined to one connection to a port of the pod. */
+/** `portforward`: a stream that carries one connection to a port of the pod. */
 export const PortForwardRequest = t.type(
   { uid: t.string, namespace: t.string, name: t.string, port: t.number },
   'PortForwardRequest',
 );
 export type PortForwardRequest = t.TypeOf<typeof PortForwardRequest>;
 
-/** What actors look into of a status; the rest is passed on as it is. */
+/** The status fields that actors read. All others are passed through unchanged. */
 const Conditions = t.array(t.type({ type: t.string, status: t.string }));
 
 export const ObservedStatus = t.intersection(
@@ -169,9 +166,9 @@ export const MachineStatus = t.intersection(
 );
 
 /**
- * What an agent tells the Pod's mailbox: the whole observed status. `counter` only grows for one (node, uid);
- * the Pod ignores one that is not higher than the last it stored. `gone`: nothing of the pod is left on the
- * node.
+ * An agent's report to the Pod's mailbox, with the full observed status. `counter` increases for each (node, uid), and
+ * the Pod ignores a report unless its counter is higher than the stored one. `gone` means that the pod is fully removed
+ * from the node.
  */
 export const NodeReported = t.intersection(
   [
@@ -190,8 +187,8 @@ export const NodeReported = t.intersection(
 export type NodeReported = t.TypeOf<typeof NodeReported>;
 
 /**
- * Answer to a report. `unknown`: no such pod, or it is not yours (any more): remove what you have of it.
- * `counter`: the report was behind this counter and is not taken in; go on from there.
+ * The reply to a report. `unknown`: the pod does not exist or is not bound to this node, so the agent must remove it.
+ * `counter`: the report was older than this counter and was ignored, so the agent continues from it.
  */
 export const ReportAnswer = t.intersection(
   [t.type({ accepted: t.boolean, unknown: t.boolean }), t.partial({ counter: t.number })],
@@ -199,10 +196,10 @@ export const ReportAnswer = t.intersection(
 );
 export type ReportAnswer = t.TypeOf<typeof ReportAnswer>;
 
-/** How long a node keeps a promise that is not followed by `run`. */
+/** How long a node keeps a reservation that is not followed by `run`. */
 export const PROMISE_MS = 30_000;
 
-/** The `data` of the fact `pulling`, which an agent announces of each pod that waits for an image. */
+/** The `data` of the `pulling` fact, which an agent publishes for each pod that waits for an image. */
 export const Pulling = t.intersection(
   [
     t.type({

@@ -1,11 +1,11 @@
-// The conversation about snapshots between the cluster and its machines, as codecs. A VolumeSnapshotContent asks a node
-// that serves its driver on `node.<node>.<verb>`. Each may be asked again at any time: the name says what is done.
+// Codecs of the snapshot protocol between hosts and agents. A VolumeSnapshotContent sends requests on
+// `node.<node>.<verb>` to a node that runs its driver. Every request is idempotent, keyed by the snapshot's name.
 import * as t from 'io-ts';
 import { meta } from '../meta.ts';
 
 const secrets = meta(t.record(t.string, t.string), 'Credentials for the CSI driver. Never stored.');
 
-/** `snapshot`: take one of a volume, or say how one is that was taken. */
+/** `snapshot`: creates a snapshot of a volume, or reports the status of an existing snapshot. */
 export const TakeSnapshot = t.intersection(
   [
     t.type({
@@ -23,7 +23,7 @@ export const TakeSnapshot = t.intersection(
 );
 export type TakeSnapshot = t.TypeOf<typeof TakeSnapshot>;
 
-/** Not done: under way, ask again. */
+/** `done: false` means that the operation is in progress and the request must be repeated. */
 export const SnapshotAnswer = t.union(
   [
     t.intersection([
@@ -43,7 +43,7 @@ export const SnapshotAnswer = t.union(
 );
 export type SnapshotAnswer = t.TypeOf<typeof SnapshotAnswer>;
 
-/** `unsnapshot`: remove one. What is gone already is done. */
+/** `unsnapshot`: deletes a snapshot. Succeeds if the snapshot no longer exists. */
 export const RemoveSnapshot = t.intersection(
   [t.type({ name: t.string, driver: t.string, handle: t.string }), t.partial({ secrets })],
   'RemoveSnapshot',

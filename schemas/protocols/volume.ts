@@ -1,10 +1,10 @@
-// The conversation about volumes between the cluster and its machines, as codecs. A claim's actor asks a node on
-// `node.<node>.<verb>` to make, grow or remove what a volume stands for; an agent asks a PersistentVolume's mailbox
-// before it gives the volume to a pod. Each may be asked again at any time: the name says whether it is done already.
+// Codecs of the storage protocol between hosts and agents. Actors send requests to `node.<node>.<verb>` to provision,
+// expand or delete a volume's backing storage. An agent sends an attach request to the PersistentVolume's mailbox
+// before it mounts the volume for a pod. Every request is idempotent, keyed by the volume's name.
 import * as t from 'io-ts';
 import { meta } from '../meta.ts';
 
-/** What a volume stands for: exactly one member of a PersistentVolume's spec. */
+/** The backing storage of a volume: exactly one source field of a PersistentVolume's spec. */
 export const VolumeSource = t.partial(
   { local: t.UnknownRecord, hostPath: t.UnknownRecord, nfs: t.UnknownRecord, csi: t.UnknownRecord },
   'VolumeSource',
@@ -20,14 +20,14 @@ const lostMachines = meta(
   'CSI node IDs of lost machines from which the volume must be detached first.',
 );
 
-/** A snapshot or another volume, by its driver's own name for it. */
+/** A snapshot or another volume, identified by its driver's handle. */
 export const ContentSource = t.union(
   [t.type({ snapshotHandle: t.string }), t.type({ volumeHandle: t.string })],
   'ContentSource',
 );
 export type ContentSource = t.TypeOf<typeof ContentSource>;
 
-/** `provision`: make a volume of this name. Refused with a Status whose message is for the claim's Event. */
+/** `provision`: creates a volume with this name. A rejection is a Status whose message goes into the claim's Event. */
 export const Provision = t.intersection(
   [
     t.type({
@@ -49,7 +49,7 @@ export const Provision = t.intersection(
 );
 export type Provision = t.TypeOf<typeof Provision>;
 
-/** Not done: under way, ask again. */
+/** `done: false` means that the operation is in progress and the request must be repeated. */
 export const ProvisionAnswer = t.union(
   [
     t.intersection([
@@ -74,7 +74,7 @@ export const ProvisionAnswer = t.union(
 export type ProvisionAnswer = t.TypeOf<typeof ProvisionAnswer>;
 export type Provisioned = Extract<ProvisionAnswer, { done: true }>;
 
-/** `unprovision`: remove the volume and what is in it. What is gone already is done. */
+/** `unprovision`: deletes the volume and its data. Succeeds if the volume no longer exists. */
 export const Unprovision = t.intersection(
   [
     t.type({ name: t.string, provisioner: t.string, source: VolumeSource }),
@@ -91,7 +91,7 @@ export type Unprovision = t.TypeOf<typeof Unprovision>;
 export const UnprovisionAnswer = t.type({ done: t.boolean }, 'UnprovisionAnswer');
 export type UnprovisionAnswer = t.TypeOf<typeof UnprovisionAnswer>;
 
-/** `expand`: the volume is to hold this much, also while pods use it. */
+/** `expand`: expands the volume to this size, even while pods use it. */
 export const Expand = t.intersection(
   [
     t.type({ name: t.string, provisioner: t.string, source: VolumeSource, sizeBytes: t.number }),
@@ -108,7 +108,7 @@ export const Expand = t.intersection(
 );
 export type Expand = t.TypeOf<typeof Expand>;
 
-/** Not done: under way, ask again. */
+/** `done: false` means that the operation is in progress and the request must be repeated. */
 export const ExpandAnswer = t.intersection(
   [
     t.type({ done: t.boolean }),
@@ -122,15 +122,15 @@ export const ExpandAnswer = t.intersection(
 );
 export type ExpandAnswer = t.TypeOf<typeof ExpandAnswer>;
 
-/** `measure`: how much the volume holds, for a pod of this node that has it. */
+/** `measure`: reports the usage of a volume that a pod on this node has mounted. */
 export const Measure = t.type({ name: t.string }, 'Measure');
 export type Measure = t.TypeOf<typeof Measure>;
 
-/** Without `usedBytes`: nobody can say. */
+/** `usedBytes` is absent when the usage is unknown. */
 export const MeasureAnswer = t.partial({ usedBytes: t.number }, 'MeasureAnswer');
 export type MeasureAnswer = t.TypeOf<typeof MeasureAnswer>;
 
-/** Asked by an agent before it stages the volume for a pod, and again when it finds the volume after a restart. */
+/** Sent by an agent before it stages the volume for a pod, and again when it finds the volume after a restart. */
 export const VolumeAttach = t.intersection(
   [
     t.type({
@@ -157,17 +157,17 @@ export const AttachAnswer = t.union(
 );
 export type AttachAnswer = t.TypeOf<typeof AttachAnswer>;
 
-/** Told by an agent when the pod has nothing of the volume any more, until it is answered. */
+/** Sent by an agent after it has released the volume for the pod, and repeated until it gets a reply. */
 export const VolumeDetach = t.type(
   { type: t.literal('volume.detach'), node: t.string, uid: meta(t.string, "The pod's.") },
   'VolumeDetach',
 );
 export type VolumeDetach = t.TypeOf<typeof VolumeDetach>;
 
-/** The annotation of a Node that names, with commas between them, the provisioners it serves. */
+/** The Node annotation that lists the node's provisioners, separated by commas. */
 export const PROVISIONERS = 'troupe.dev/provisioners';
 
-/** The one that says, as JSON, by which of its labels the volumes of each ask for nodes, as a CSINode does it. */
+/** The Node annotation that holds each provisioner's topology keys as JSON, like a CSINode. */
 export const TOPOLOGY_KEYS = 'troupe.dev/topology-keys';
 
 /** The entry in a Node's `status.allocatable` that holds a CSI driver's `max_volumes_per_node`. */

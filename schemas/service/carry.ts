@@ -1,5 +1,5 @@
-// What a change of a Service keeps and drops by itself: what the cluster gave stays when the change leaves it out, and
-// what only the former type had goes with that type. Pure; before the rules.
+// Prepares an update of a Service before it is validated. Allocated IPs and node ports are kept if the update omits
+// them, and fields that only the previous type supports are dropped.
 import {
   hasAddress,
   hasHealthPort,
@@ -11,7 +11,7 @@ import {
 import type { Service } from './kind.ts';
 import type { ServicePort, ServiceSpec } from './spec.ts';
 
-/** `wanted` as its user means it, given that it replaces `before`. It may not have been checked yet. */
+/** Returns `wanted` with those adjustments, given that it replaces `before`. `wanted` may be unvalidated. */
 export function carryService(before: Service, wanted: Service): Service {
   const was = before.spec ?? {};
   const given = wanted.spec;
@@ -36,7 +36,7 @@ function keepGiven(was: ServiceSpec, is: ServiceSpec): void {
   }
 }
 
-/** Ports that say nothing of their node port keep the one of the port with the same number and protocol. */
+/** A port without a nodePort keeps that of the previous port with the same number and protocol. */
 function withNodePorts(
   former: readonly ServicePort[],
   ports: ServicePort[] | undefined,
@@ -52,7 +52,7 @@ function withNodePorts(
   });
 }
 
-/** Fields that only the former type has, when the change did not touch them. */
+/** Drops the fields that only the previous type supports, unless the update changed them. */
 function dropForeign(was: ServiceSpec, is: ServiceSpec): void {
   if (is.type === 'ExternalName' && was.type !== 'ExternalName') {
     for (const field of [

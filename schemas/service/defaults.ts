@@ -1,5 +1,5 @@
-// What Kubernetes fills in when a Service leaves it out. Works on the object given, which is the caller's own copy.
-// Addresses and node ports are not defaults: the cluster gives them.
+// Kubernetes' defaults for a Service. They are set in place, in the caller's copy. Cluster IPs and node ports are not
+// defaults: the cluster allocates them.
 import type { Service } from './kind.ts';
 import type { ServiceSpec } from './spec.ts';
 
@@ -47,22 +47,22 @@ export function isHeadless({ clusterIP, clusterIPs = [] }: ServiceSpec): boolean
   return clusterIP === HEADLESS || clusterIPs[0] === HEADLESS;
 }
 
-/** True for a Service that the cluster gives an address. */
+/** Whether the Service gets a cluster IP. */
 export function hasAddress(spec: ServiceSpec): boolean {
   return spec.type !== 'ExternalName' && !isHeadless(spec);
 }
 
-/** True for a Service whose ports are on every node, too, if they have a node port. */
+/** Whether the Service's type supports node ports. */
 export function hasNodePorts({ type }: ServiceSpec): boolean {
   return type === 'NodePort' || type === 'LoadBalancer';
 }
 
-/** True for a Service that the cluster gives the node ports that it does not say. */
+/** Whether the cluster allocates the node ports that the Service does not specify. */
 export function isGivenNodePorts({ type, allocateLoadBalancerNodePorts }: ServiceSpec): boolean {
   return type === 'NodePort' || (type === 'LoadBalancer' && allocateLoadBalancerNodePorts !== false);
 }
 
-/** True for a Service whose nodes tell a load balancer whether they have pods of it. */
+/** Whether the Service has a health check node port, on which each node reports whether it has local endpoints. */
 export function hasHealthPort({ type, externalTrafficPolicy }: ServiceSpec): boolean {
   return type === 'LoadBalancer' && externalTrafficPolicy === 'Local';
 }

@@ -1,5 +1,5 @@
-// The kind EndpointSlice, discovery.k8s.io/v1: a part of the endpoints of a Service. What proxies and name servers
-// follow.
+// The EndpointSlice kind, discovery.k8s.io/v1: a subset of a Service's endpoints. Service proxies and DNS servers watch
+// these.
 
 import type * as t from 'io-ts';
 import { isAddress, specialAddressErrors } from '../addresses.ts';
@@ -14,9 +14,9 @@ import { choice, flag, int32, text } from '../scalars.ts';
 import { list, map, orZero, struct } from '../shape.ts';
 import { protocol } from './spec.ts';
 
-/** On every slice: the Service that it is of. */
+/** The label that names the slice's Service. */
 export const SERVICE_NAME = 'kubernetes.io/service-name';
-/** On every slice: who writes it. */
+/** The label that names the controller that manages the slice. */
 export const MANAGED_BY = 'endpointslice.kubernetes.io/managed-by';
 
 const MOST_ENDPOINTS = 1_000;
@@ -75,7 +75,10 @@ export interface EndpointSlice extends KubeObject {
   ports?: SlicePort[];
 }
 
-/** Takes new connections, and stays: with `publishNotReadyAddresses` a pod is called ready until it is gone. */
+/**
+ * Whether the endpoint is ready and not terminating. With `publishNotReadyAddresses`, a terminating pod is still
+ * reported ready.
+ */
 export function isStaying({ conditions = {} }: Pick<Endpoint, 'conditions'>): boolean {
   return conditions.ready !== false && conditions.terminating !== true;
 }

@@ -1,5 +1,5 @@
-// The kind Endpoints, v1: where a Service's packets go, in the older of Kubernetes' two forms. Of a Service with a
-// selector the cluster writes it, of one without its user does.
+// The Endpoints kind, v1: the backends of a Service, in the older of Kubernetes' two formats. The cluster writes it for
+// a Service with a selector, and the user for one without.
 
 import type * as t from 'io-ts';
 import { isAddress, NOT_ADDRESS, specialAddressErrors } from '../addresses.ts';

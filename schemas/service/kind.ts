@@ -1,4 +1,4 @@
-// The kind Service, v1: a name and an address for a set of pods that never change while the Service lives.
+// The Service kind, v1: a stable name and IP address for a set of pods.
 import { SERVICE } from '../columns/core.ts';
 import type { Kind } from '../kind.ts';
 import { meta } from '../meta.ts';

@@ -1,4 +1,4 @@
-// The rules for the ports of a Service.
+// Validates the ports of a Service.
 import type { Findings } from '../findings.ts';
 import { labelErrors, portNameErrors, portNumberErrors, qualifiedNameErrors } from '../names.ts';
 import type { ServicePort, ServiceSpec } from './spec.ts';

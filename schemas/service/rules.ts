@@ -1,4 +1,4 @@
-// The rules for a Service, in Kubernetes' words and order.
+// Validates a Service, with Kubernetes' error messages and order.
 import { isAddress, isNetwork, NOT_ADDRESS, NOT_NETWORK, specialAddressErrors } from '../addresses.ts';
 import type { Findings } from '../findings.ts';
 import { labelValueErrors, qualifiedNameErrors, subdomainErrors } from '../names.ts';
@@ -43,7 +43,7 @@ function checkType(spec: ServiceSpec, findings: Findings): void {
   if (clusterIPs.length > 0 || spec.clusterIP) findings.forbidden('spec.clusterIPs', NOT_FOR_NAMES);
   if (spec.ipFamilies?.length) findings.forbidden('spec.ipFamilies', NOT_FOR_NAMES);
   if (spec.ipFamilyPolicy) findings.forbidden('spec.ipFamilyPolicy', NOT_FOR_NAMES);
-  // A dot at the end says that nothing is to be added to it.
+  // A trailing dot marks a fully qualified name.
   const target = externalName.replace(/\.$/, '');
   if (target === '') findings.required('spec.externalName');
   else findings.invalidEach('spec.externalName', target, subdomainErrors(target));
@@ -97,7 +97,7 @@ function checkAddresses(
 function checkBalancer(spec: ServiceSpec, findings: Findings): void {
   const { type, loadBalancerSourceRanges = [], loadBalancerClass } = spec;
   const isBalanced = type === 'LoadBalancer';
-  // The capital letter is Kubernetes' own.
+  // Kubernetes also capitalizes this field in its errors.
   const ranges = 'spec.LoadBalancerSourceRanges';
   if (loadBalancerSourceRanges.length > 0 && !isBalanced) findings.forbidden(ranges, FOR_BALANCERS);
   loadBalancerSourceRanges.forEach((range, i) => {

@@ -1,4 +1,4 @@
-// The shape of a Service: spec and status.
+// The codecs of a Service's spec and status.
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
 import { WHOLE } from '../references.ts';

@@ -1,5 +1,5 @@
-// The annotation by which a Service asks to be a NATS subject, too: how its pods are asked, `http` or `nats`, alone or
-// with a colon and one of its ports. Pure.
+// The annotation that also exposes a Service as a NATS subject. Its value is the protocol of the pods, `http` or
+// `nats`, optionally followed by a colon and one of the Service's ports.
 import type { Findings } from '../findings.ts';
 import type { Service } from './kind.ts';
 import type { ServicePort } from './spec.ts';
@@ -9,12 +9,15 @@ const ASKED = /^(http|nats)(?::(.+))?$/;
 
 export type SubjectWay = 'http' | 'nats';
 
-/** Undefined when it asks for none. */
+/** Undefined if the Service has no valid annotation. */
 export function subjectWay({ metadata }: Service): SubjectWay | undefined {
   return ASKED.exec(metadata.annotations?.[SUBJECT_ANNOTATION] ?? '')?.[1] as SubjectWay | undefined;
 }
 
-/** The port of the Service that is reached so; undefined when it asks for none, or for one that it does not have. */
+/**
+ * The Service port that the subject routes to. Undefined if there is no annotation, or if it names no TCP port of the
+ * Service.
+ */
 export function subjectPort({ metadata, spec }: Service): ServicePort | undefined {
   const [, way, word] = ASKED.exec(metadata.annotations?.[SUBJECT_ANNOTATION] ?? '') ?? [];
   if (way === undefined) return undefined;

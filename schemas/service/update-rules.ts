@@ -1,4 +1,4 @@
-// What of a Service may not change while it lives: its address above all.
+// Validates updates of a Service: its cluster IP and a few other fields are immutable.
 import type { Findings } from '../findings.ts';
 import { hasHealthPort } from './defaults.ts';
 import type { Service } from './kind.ts';

@@ -1,8 +1,8 @@
-// By how many a volume may be used at a time, and the rules that volumes and claims share. Pure.
+// Volume access modes, and the validation rules that volumes and claims share.
 import type { Findings } from '../findings.ts';
 import { nanosOf } from '../quantity.ts';
 
-/** Each with its short form, in the order in which Kubernetes prints them. */
+/** Each mode with its abbreviation, in the order in which Kubernetes prints them. */
 export const ACCESS_MODES = {
   ReadWriteOnce: 'RWO',
   ReadOnlyMany: 'ROX',
@@ -31,7 +31,7 @@ export function checkAccessModes(
   }
 }
 
-/** A size is more than nothing. */
+/** A size must be greater than zero. */
 export function checkSize(size: string, path: string, findings: Findings): void {
   if (nanosOf(size) <= 0n) findings.invalid(path, size, 'must be greater than zero');
 }

@@ -1,4 +1,4 @@
-// What a claim asks for: of a PersistentVolumeClaim, and of the template in a pod's ephemeral volume.
+// The spec of a PersistentVolumeClaim, which the template of a pod's ephemeral volume also uses.
 import type * as t from 'io-ts';
 import { meta, metaOf } from '../meta.ts';
 import { labelSelector, quantities, typedLocalObjectReference, typedObjectReference } from '../references.ts';

@@ -63,7 +63,7 @@ export const claimKind: Kind<'persistentvolumeclaims'> = {
   updateRules: checkClaimUpdate,
 };
 
-/** Whichever of the two is given stands in both; the older one knows no other namespaces. */
+/** Copies `dataSource` to `dataSourceRef` or the reverse. `dataSource` cannot refer to another namespace. */
 function mirrorSource(spec: ClaimSpec): void {
   const { dataSource, dataSourceRef } = spec;
   if (dataSource && !dataSourceRef) spec.dataSourceRef = { ...dataSource };
@@ -98,7 +98,7 @@ export function checkClaimSpec(spec: ClaimSpec, path: string, findings: Findings
   if (name) findings.invalidEach(`${path}.storageClassName`, name, subdomainErrors(name));
 }
 
-/** What was asked for stays: but for the volume, named once, a class where there was none, and a larger size. */
+/** The spec is immutable, except that an unset volume name or class may be set once, and the size may grow. */
 function checkClaimUpdate(before: VolumeClaim, after: VolumeClaim, findings: Findings): void {
   const [was, is] = [before.spec ?? {}, after.spec ?? {}];
   const [former = '0', size = '0'] = [was, is].map(({ resources }) => resources?.requests?.storage);
@@ -114,7 +114,7 @@ function checkClaimUpdate(before: VolumeClaim, after: VolumeClaim, findings: Fin
   }
 }
 
-/** The new spec with everything that may change set back to what it was. */
+/** The new spec with every mutable field reset to its old value. */
 function withoutAllowed(was: ClaimSpec, is: ClaimSpec, storage: string): ClaimSpec {
   return {
     ...is,

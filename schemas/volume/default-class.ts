@@ -1,7 +1,7 @@
-// Which StorageClass is the default.
+// Identifies the default StorageClass.
 import type { KubeObject } from '../object.ts';
 
-/** On the class of claims that name none. */
+/** The annotation that marks the class for claims that specify none. */
 export const DEFAULT_CLASS = 'storageclass.kubernetes.io/is-default-class';
 
 export function isDefaultClass({ metadata }: KubeObject): boolean {

@@ -40,7 +40,7 @@ const sources = {
   ...legacyPersistentSources,
 };
 
-/** The fields of a volume's spec of which exactly one must be given. */
+/** The source fields of a volume's spec. Exactly one must be set. */
 export const PERSISTENT_SOURCES: readonly string[] = Object.keys(sources);
 
 export const volumeSpec = struct(

@@ -10,7 +10,7 @@ export interface SecretReference {
 
 type Texts = Readonly<Record<string, string>>;
 
-/** The member of a volume's `csi` for each call that a class names a Secret for. */
+/** By CSI call: the field of a volume's `csi` source that refers to the Secret. */
 export const SECRET_REF_FIELDS: Texts = {
   'controller-publish': 'controllerPublishSecretRef',
   'node-stage': 'nodeStageSecretRef',
@@ -27,7 +27,7 @@ export function driverSecrets({ spec }: KubeObject): SecretReference[] {
   );
 }
 
-/** The values of a Secret as drivers get them. */
+/** Decodes a Secret's values into the strings that drivers receive. */
 export function secretTexts({ data = {} }: KubeObject): Record<string, string> {
   const decode = (value: string) => new TextDecoder().decode(fromBase64(value));
   return Object.fromEntries(Object.entries(data as Texts).map(([key, value]) => [key, decode(value)]));

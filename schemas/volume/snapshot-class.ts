@@ -14,7 +14,7 @@ export interface SnapshotClass extends KubeObject {
   parameters?: Record<string, string>;
 }
 
-/** On the class of snapshots that name none: one for each driver. */
+/** The annotation that marks the class for snapshots that specify none. Each driver has its own default. */
 const DEFAULT_CLASS = 'snapshot.storage.kubernetes.io/is-default-class';
 
 export const snapshotClassKind: Kind<'volumesnapshotclasses'> = {

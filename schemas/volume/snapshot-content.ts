@@ -1,4 +1,4 @@
-// The kind VolumeSnapshotContent, snapshot.storage.k8s.io/v1: a snapshot as it lies on the storage of a CSI driver.
+// The VolumeSnapshotContent kind, snapshot.storage.k8s.io/v1: a snapshot in the storage system of a CSI driver.
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';

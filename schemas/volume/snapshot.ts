@@ -1,5 +1,5 @@
-// The kind VolumeSnapshot, snapshot.storage.k8s.io/v1: what a volume held at a moment, taken of a claim or there
-// already.
+// The VolumeSnapshot kind, snapshot.storage.k8s.io/v1: a point-in-time copy of a volume. It is either taken from a
+// claim or bound to an existing snapshot.
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';

@@ -1,4 +1,4 @@
-// The kind StorageClass, storage.k8s.io/v1: a sort of storage by name, and who makes volumes of it.
+// The StorageClass kind, storage.k8s.io/v1: a named class of storage and the provisioner that creates its volumes.
 
 import { changesOf } from '../changes.ts';
 import { age } from '../columns/column.ts';
@@ -23,7 +23,7 @@ export interface StorageClass extends KubeObject {
 }
 
 const API_VERSION = 'storage.k8s.io/v1';
-/** The provisioner of classes whose volumes are made by people. */
+/** The provisioner name of classes whose volumes are created manually. */
 export const NO_PROVISIONER = 'kubernetes.io/no-provisioner';
 
 const topology = struct(
@@ -117,7 +117,10 @@ function checkClassUpdate(before: StorageClass, after: StorageClass, findings: F
   }
 }
 
-/** The class of claims that name none: of several the newest, as in Kubernetes, and a fallback class last. */
+/**
+ * The class for claims that specify none. Among several defaults the newest wins, as in Kubernetes, and a fallback
+ * class ranks last.
+ */
 export function defaultOf(classes: Iterable<StorageClass>): StorageClass | undefined {
   const rankOf = (one: StorageClass) =>
     `${isFallbackClass(one) ? 0 : 1} ${one.metadata.creationTimestamp} ${one.metadata.name}`;

@@ -1,4 +1,4 @@
-// The rules for PersistentVolumes, and what of one may not change.
+// Validates PersistentVolumes and their updates.
 import { changesOf, listed } from '../changes.ts';
 import { child, type Findings } from '../findings.ts';
 import { subdomainErrors } from '../names.ts';

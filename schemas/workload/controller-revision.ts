@@ -1,4 +1,4 @@
-// The kind ControllerRevision, apps/v1: a template that a DaemonSet or StatefulSet has had, to go back to.
+// The ControllerRevision kind, apps/v1: a past template of a DaemonSet or StatefulSet, kept for rollbacks.
 
 import type * as t from 'io-ts';
 import { changesOf } from '../changes.ts';

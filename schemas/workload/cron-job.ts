@@ -1,4 +1,4 @@
-// The kind CronJob, batch/v1: a Job again and again.
+// The CronJob kind, batch/v1, which runs Jobs on a schedule.
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';
@@ -15,7 +15,7 @@ import { checkJobSpec, fillJobTemplate } from './job-rules.ts';
 import { jobSpec } from './job-spec.ts';
 import { checkSchedule, isTimeZone } from './schedule.ts';
 
-/** Its Jobs are called like it, with a hyphen and ten digits behind. */
+/** Leaves room for the suffix of its Jobs' names: a hyphen and ten digits. */
 const MAX_NAME = 52;
 
 const jobTemplate = struct('JobTemplateSpec', { spec: jobSpec }, { metadata: templateMeta });

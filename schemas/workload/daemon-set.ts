@@ -1,4 +1,4 @@
-// The kind DaemonSet, apps/v1: one pod on every node that its template fits.
+// The DaemonSet kind, apps/v1, which runs one pod on every eligible node.
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';

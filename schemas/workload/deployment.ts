@@ -1,4 +1,4 @@
-// The kind Deployment, apps/v1: pods of a template that may change, with a ReplicaSet for each template it has had.
+// The Deployment kind, apps/v1, which rolls out changes of a pod template with one ReplicaSet per revision.
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';

@@ -1,4 +1,4 @@
-// What Kubernetes fills into the spec of a Job, and what it refuses there, in its words.
+// Kubernetes' defaults and validation for the spec of a Job.
 import type { Findings } from '../findings.ts';
 import { NOT_NEGATIVE } from '../metadata-rules.ts';
 import { qualifiedNameErrors } from '../names.ts';
@@ -10,7 +10,7 @@ const MOST_INDEXED = 100_000;
 const MOST_RULES = 20;
 const MOST_CODES = 255;
 
-/** Works on the spec given. */
+/** Sets the defaults in place. */
 export function fillJobSpec(spec: JobSpec): void {
   if (spec.completions === undefined && spec.parallelism === undefined) spec.completions = 1;
   spec.parallelism ??= 1;
@@ -29,7 +29,7 @@ export function fillJobTemplate(spec: JobSpec): void {
   templateDefaults(spec.template.spec);
 }
 
-/** Reports what is wrong with the spec at `path`. */
+/** Validates the spec at `path`. */
 export function checkJobSpec(spec: JobSpec, path: string, findings: Findings): void {
   const { parallelism, completions, activeDeadlineSeconds, backoffLimit, ttlSecondsAfterFinished } = spec;
   const counts = { parallelism, completions, activeDeadlineSeconds, backoffLimit, ttlSecondsAfterFinished };
@@ -56,7 +56,7 @@ export function checkJobSpec(spec: JobSpec, path: string, findings: Findings): v
 
 function checkRestartPolicy({ podFailurePolicy, template }: JobSpec, path: string, findings: Findings): void {
   const { restartPolicy } = template.spec;
-  // What was left out is filled in by now.
+  // An omitted restartPolicy has already been defaulted to Always.
   if (restartPolicy === 'Always') findings.required(path, 'valid values: "OnFailure", "Never"');
   if (podFailurePolicy && restartPolicy !== 'Never') {
     const detail = 'only "Never" is supported when podFailurePolicy is specified';

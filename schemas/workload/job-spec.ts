@@ -1,4 +1,4 @@
-// The spec of a Job, batch/v1: of itself, and of the Jobs that a CronJob makes.
+// The spec of a Job, batch/v1, which a CronJob's job template also uses.
 import type * as t from 'io-ts';
 import { meta } from '../meta.ts';
 import { labelSelector } from '../references.ts';

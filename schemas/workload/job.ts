@@ -1,4 +1,4 @@
-// The kind Job, batch/v1: pods that are to come to an end, and succeed.
+// The Job kind, batch/v1, which runs pods to successful completion.
 
 import type * as t from 'io-ts';
 import { changesOf } from '../changes.ts';
@@ -66,7 +66,7 @@ export const jobKind: Kind<'jobs'> = {
   updateRules: checkJobUpdate,
 };
 
-/** The labels by which a Job knows its pods. */
+/** The labels that identify a Job's pods. */
 export function labelsOfJob({ name, uid }: Pick<ObjectMeta, 'name' | 'uid'>): Record<string, string> {
   const names = { [JOB_NAME]: name, [FORMER_JOB_NAME]: name };
   return uid === undefined ? names : { ...names, [JOB_UID]: uid, [FORMER_JOB_UID]: uid };
@@ -82,7 +82,9 @@ function checkJob({ metadata, spec = {} as JobSpec }: Job, findings: Findings): 
   findings.invalid('metadata.name', metadata.name, detail);
 }
 
-/** Without `manualSelector` all of it is made by the cluster, and nothing else may be said. */
+/**
+ * Without `manualSelector`, the cluster generates the selector and labels, and the user may not set conflicting ones.
+ */
 function checkSelected(metadata: ObjectMeta, spec: JobSpec, findings: Findings): void {
   const { manualSelector, selector, template } = spec;
   const given = template.metadata?.labels ?? {};
@@ -98,7 +100,7 @@ function checkSelected(metadata: ObjectMeta, spec: JobSpec, findings: Findings):
     }
     return;
   }
-  // Its name becomes the value of a label, which is shorter.
+  // The Job's name becomes a label value, which has a shorter length limit.
   checkLabels({ [JOB_NAME]: metadata.name }, 'spec.template.labels', findings);
   for (const name of [JOB_NAME, JOB_UID, FORMER_JOB_NAME, FORMER_JOB_UID]) {
     if (given[name] === undefined || given[name] === own[name]) continue;
@@ -112,7 +114,7 @@ function checkSelected(metadata: ObjectMeta, spec: JobSpec, findings: Findings):
 
 const FIXED = ['selector', 'template', 'completionMode', 'podFailurePolicy'] as const;
 
-/** An indexed Job may become longer or shorter when all of it runs at once. */
+/** An indexed Job's `completions` may change only if it stays equal to `parallelism`. */
 function checkJobUpdate({ spec: before }: Job, { spec: after }: Job, findings: Findings): void {
   const isOther = (field: keyof JobSpec) => changesOf(before![field], after![field], '').length > 0;
   if (isOther('completions')) {

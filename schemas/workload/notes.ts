@@ -1,33 +1,33 @@
-// Labels and annotations by which workloads, what they make and tools of Kubernetes know each other.
+// The well-known labels, annotations and finalizers of workloads and the objects that they create.
 import { type KubeObject, LAST_APPLIED, type ObjectMeta } from '../object.ts';
 
-/** On a ReplicaSet and its pods: which template they are of. */
+/** On a ReplicaSet and its pods: the hash of their template. */
 export const HASH_LABEL = 'pod-template-hash';
-/** On the pods of a DaemonSet or StatefulSet: the same. */
+/** On the pods of a DaemonSet or StatefulSet: the hash of their revision. */
 export const REVISION_LABEL = 'controller-revision-hash';
-/** Counts the templates that a Deployment has had; a ReplicaSet that comes back has the newest number. */
+/** The revision number of a Deployment's template. A ReplicaSet that is rolled back to gets the newest number. */
 export const REVISION = 'deployment.kubernetes.io/revision';
-/** The numbers that a ReplicaSet had before. */
+/** The earlier revision numbers of a ReplicaSet. */
 export const REVISION_HISTORY = 'deployment.kubernetes.io/revision-history';
-/** How many pods the Deployment was to have, and might have at most, when the set was given its size. */
+/** On a ReplicaSet: the Deployment's desired and maximum replicas when the ReplicaSet was last scaled. */
 export const DESIRED = 'deployment.kubernetes.io/desired-replicas';
 export const ALLOWED = 'deployment.kubernetes.io/max-replicas';
 
-/** On the pods of a Job: which one they are of, by the names that Kubernetes has and had for it. */
+/** On the pods of a Job: its name and uid, under Kubernetes' current and legacy label keys. */
 export const JOB_NAME = 'batch.kubernetes.io/job-name';
 export const JOB_UID = 'batch.kubernetes.io/controller-uid';
 export const FORMER_JOB_NAME = 'job-name';
 export const FORMER_JOB_UID = 'controller-uid';
-/** On a pod of an indexed Job, as label and annotation: which completion it is for. */
+/** The label and annotation with the completion index of an indexed Job's pod. */
 export const JOB_INDEX = 'batch.kubernetes.io/job-completion-index';
 /** The finalizer of a pod that its Job has not counted yet. */
 export const JOB_TRACKING = 'batch.kubernetes.io/job-tracking';
-/** On a Job that somebody made from a CronJob, beside its schedule. */
+/** On a Job that a user created manually from a CronJob. */
 export const INSTANTIATE = 'cronjob.kubernetes.io/instantiate';
-/** On a Job of a CronJob: the time that it is for. */
+/** On a Job of a CronJob: its scheduled time. */
 export const SCHEDULED = 'batch.kubernetes.io/cronjob-scheduled-timestamp';
 
-/** The other finalizers of the pod, for a patch. */
+/** The pod's finalizers without the tracking finalizer, as a value for a merge patch. */
 export function withoutTracking({ finalizers = [] }: Pick<ObjectMeta, 'finalizers'>): string[] | null {
   const others = finalizers.filter((one) => one !== JOB_TRACKING);
   return others.length > 0 ? others : null;

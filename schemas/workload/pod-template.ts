@@ -1,5 +1,5 @@
-// The template of pods that a workload makes, and the selector by which it knows them: what workloads whose
-// pods last have in common, with Kubernetes' defaults and rules.
+// The pod template and selector that workloads share, with Kubernetes' defaults and validation for workloads whose pods
+// run indefinitely.
 import type * as t from 'io-ts';
 import { changesOf } from '../changes.ts';
 import { Findings } from '../findings.ts';
@@ -31,7 +31,7 @@ export const replicated = {
   selector: meta(labelSelector, 'Selects the owned pods; required and immutable.'),
 };
 
-/** What their statuses have in common. */
+/** The status fields that they share. */
 export const replicatedStatus = {
   availableReplicas: meta(int32, 'Pods that have been ready for minReadySeconds.'),
   observedGeneration: int64,
@@ -47,13 +47,13 @@ export interface Replicated {
   readonly template: PodTemplate;
 }
 
-/** Fills in what both kinds have; works on the spec given. */
+/** Sets the shared defaults in place. */
 export function replicatedDefaults(spec: { replicas?: number; template: PodTemplate }): void {
   spec.replicas ??= 1;
   templateDefaults(spec.template.spec);
 }
 
-/** Reports what is wrong with the fields that they have in common. Kubernetes speaks of a ReplicaSet in Deployments. */
+/** Validates the shared fields. For a Deployment, Kubernetes' messages name a ReplicaSet. */
 export function checkReplicated(
   spec: Replicated,
   findings: Findings,
@@ -78,7 +78,7 @@ function isEmpty({ matchLabels = {}, matchExpressions = [] }: LabelSelector): bo
   return Object.keys(matchLabels).length + matchExpressions.length === 0;
 }
 
-/** A selector that cannot be read has been reported. */
+/** Checks that the selector matches the template's labels. An invalid selector has already been reported. */
 function checkSelected(selector: LabelSelector, { metadata }: PodTemplate, findings: Findings): void {
   const read = selectorOf(selector);
   if (read._tag === 'Left' || matches(read.right, metadata?.labels)) return;
@@ -86,7 +86,7 @@ function checkSelected(selector: LabelSelector, { metadata }: PodTemplate, findi
   findings.invalid(path, metadata?.labels, '`selector` does not match template `labels`');
 }
 
-/** Of pods that run for as long as they are wanted. */
+/** Long-running pods must always restart and may not have a deadline. */
 function checkLasting(
   { spec: { restartPolicy, activeDeadlineSeconds } }: PodTemplate,
   kind: string,
@@ -101,7 +101,7 @@ function checkLasting(
   }
 }
 
-/** Reports what is wrong with the template at `path`. Kubernetes leaves `metadata` out of its paths. */
+/** Validates the template at `path`. Kubernetes omits `metadata` from the paths of these errors. */
 export function checkTemplate({ metadata = {}, spec }: PodTemplate, path: string, findings: Findings): void {
   checkLabels(metadata.labels, `${path}.labels`, findings);
   checkAnnotations(metadata.annotations, `${path}.annotations`, findings);
@@ -116,7 +116,7 @@ export function checkTemplate({ metadata = {}, spec }: PodTemplate, path: string
   }
 }
 
-/** By its selector a workload knows its pods, so that stays. */
+/** The selector is immutable, because it identifies the workload's pods. */
 export function checkSelectorStays(before: KubeObject, after: KubeObject, findings: Findings): void {
   const [was, is] = [before, after].map(({ spec }) => (spec as Partial<Replicated> | undefined)?.selector);
   if (changesOf(was, is, '').length > 0) findings.invalid('spec.selector', is, 'field is immutable');

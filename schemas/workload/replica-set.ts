@@ -1,4 +1,4 @@
-// The kind ReplicaSet, apps/v1: so many pods of one template.
+// The ReplicaSet kind, apps/v1, which maintains a number of pods from one template.
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';

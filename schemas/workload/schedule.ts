@@ -1,12 +1,12 @@
-// Validates the schedule of a CronJob and computes its times. Croner does the calendar arithmetic, and never waits
-// for anything. Pure.
+// Validates the schedule of a CronJob and computes its times. Croner is used only for calendar arithmetic, and starts
+// no timers.
 import { Cron } from 'croner';
 import type { Findings } from '../findings.ts';
 import { parseSchedule } from './cron-grammar.ts';
 
 export interface Schedule {
   readonly schedule: string;
-  /** An IANA name; UTC when absent, so that it is the same time whichever host looks. */
+  /** An IANA name. The default is UTC, so that all hosts compute the same times. */
   readonly timeZone?: string;
 }
 
@@ -75,7 +75,7 @@ function read({ schedule, timeZone = 'UTC' }: Schedule): Cron | number {
   });
 }
 
-/** To croner `?` is the time when it is read. */
+/** Replaces `?` with `*`, because Croner reads `?` as the current time. */
 function readable(schedule: string): string {
   return schedule.replaceAll('?', '*');
 }

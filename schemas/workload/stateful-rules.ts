@@ -1,4 +1,4 @@
-// What Kubernetes fills into a StatefulSet, and what it refuses.
+// Kubernetes' defaults and validation for a StatefulSet.
 
 import { changesOf } from '../changes.ts';
 import type { Findings } from '../findings.ts';
@@ -32,7 +32,7 @@ export function fillStatefulSet(set: StatefulSet): StatefulSet {
   return set;
 }
 
-/** The template with the volumes that its pods have by their claims; those take the place of others of their names. */
+/** The pod template with one volume per claim template. These replace any volumes of the same name. */
 export function withClaims(
   { template, volumeClaimTemplates = [] }: StatefulSetSpec,
   claimOf: (template: string) => string,
@@ -83,7 +83,7 @@ const MAY_CHANGE = [
   'minReadySeconds',
 ] as const;
 
-/** What the names and the claims of its pods follow from stays. */
+/** The fields that determine the names and claims of the pods are immutable. */
 export function checkStatefulUpdate(before: StatefulSet, after: StatefulSet, findings: Findings): void {
   const [was, is] = [before, after].map(({ spec }) => {
     const rest: Record<string, unknown> = { ...spec };

@@ -1,4 +1,4 @@
-// The kind StatefulSet, apps/v1: pods that keep their names, and each its own storage.
+// The StatefulSet kind, apps/v1, which runs pods with stable names and per-pod storage.
 
 import type * as t from 'io-ts';
 import { age, name } from '../columns/column.ts';

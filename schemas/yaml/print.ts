@@ -2,7 +2,7 @@
 import { Document, visit } from 'yaml';
 import { plainValue } from './scalars.ts';
 
-/** Characters that JSON leaves unescaped, and that kubectl refuses or takes for line breaks. */
+/** Characters that JSON leaves unescaped, and that kubectl rejects or treats as line breaks. */
 const UNPRINTABLE = /[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff]/g;
 
 /** YAML as kubectl prints it: sorted keys, unindented lists and no line wrapping. */

@@ -35,7 +35,7 @@ function integerOf(text: string): bigint | undefined {
   return size < 2n ** (sign === '+' ? 63n : 64n) ? size : undefined;
 }
 
-/** A key as JSON has it. kubectl prints a float key with the fewest digits that identify it in 32 bits. */
+/** Formats a key as a JSON string. kubectl prints a float key with the fewest digits that identify it in 32 bits. */
 export function keyText(key: Exclude<ScalarValue, null>): string {
   if (typeof key !== 'number') return String(key);
   const single = Math.fround(key);

@@ -31,7 +31,7 @@ const defineLexer = (): (new () => LexerInternals) =>
       return next;
     }
 
-    /** So can the lines inside quotes. `\'` is an escape. */
+    /** The lines inside quotes can have any indentation, and `\'` is an escape. */
     override *parseQuotedScalar(): Lexing {
       const { indentNext } = this;
       this.indentNext = 0;
@@ -58,7 +58,7 @@ const defineLexer = (): (new () => LexerInternals) =>
     }
   };
 
-/** All scalars in the trees are strings. `lines` learns where each line starts. */
+/** All scalars in the trees are strings. The start of each line is recorded in `lines`. */
 export function* syntaxTrees(text: string, lines: LineCounter): Generator<Document.Parsed> {
   const normalized = text
     .replace(/\r\n?/g, '\n')

@@ -5,7 +5,7 @@ import { keyText, plainValue, type ScalarValue } from './scalars.ts';
 
 export const MAX_DEPTH = 64;
 export const TOO_DEEP = `nested more than ${MAX_DEPTH} levels deep`;
-/** What aliases may add to one file: the length of each scalar, plus `NODE_BYTES` for each node. */
+/** The maximum size that aliases may add to one file: the length of each scalar, plus `NODE_BYTES` per node. */
 const MAX_ALIASED_BYTES = 16 * 1024 * 1024;
 const NODE_BYTES = 64;
 const STANDARD_TAG = 'tag:yaml.org,2002:';
@@ -39,7 +39,7 @@ export class ValueReader {
     return this.value(root, 0);
   }
 
-  /** The node itself, or the one that an alias stands for. */
+  /** The node itself, or the target of an alias. */
   resolve(node: Node): Node {
     if (!isAlias(node)) return node;
     const target = this.targets.get(node) ?? this.anchors.get(node.source);

@@ -1,4 +1,5 @@
-// Field numbers of the messages of `batch/v1`, in the form of core.ts; without `scheduling`, new and off in 1.37.
+// Field numbers of the messages of `batch/v1`, in the form of core.ts. `scheduling` is omitted, since it is new and
+// disabled in 1.37.
 export const BATCH = `
 Job: metadata=1:ObjectMeta spec=2:JobSpec status=3:JobStatus
 JobSpec: parallelism=1:int32! completions=2:int32! activeDeadlineSeconds=3:int64!

@@ -1,11 +1,11 @@
-// Field numbers of `v1` in Kubernetes' Protocol Buffers, but for volumes. Printed by setup/protobuf-tables.mjs from
-// Kubernetes' own sources; not to be written from memory.
+// Field numbers of `v1` in Kubernetes' Protocol Buffers, except for volumes. setup/protobuf-tables.mjs prints them from
+// Kubernetes' sources. Do not write them by hand.
 //
-// Kubernetes 1.30 to 1.37; ClaimSource and WorkloadReference are of older ones.
+// They cover Kubernetes 1.30 to 1.37. ClaimSource and WorkloadReference come from older versions.
 //
-// `name=1:type`; without a type it is a string; `[]` is a list, `{}` a map from strings, `*` a message whose fields
-// JSON writes into the one around it. `!` marks a pointer, whose zero value differs from absence. `~` marks a scalar,
-// list or map without `omitempty`, whose zero value equals absence but is still written in JSON.
+// A field is `name=1:type`, and the default type is string. `[]` is a list, `{}` a map with string keys, and `*` a
+// message whose fields are inlined in JSON. `!` marks a pointer, whose zero value differs from absence. `~` marks a
+// scalar, list or map without `omitempty`, whose zero value equals absence but is still written in JSON.
 export const CORE = `
 Pod: metadata=1:ObjectMeta spec=2:PodSpec status=3:PodStatus
 PodSpec: volumes=1:Volume[] initContainers=20:Container[] containers=2:Container[]~

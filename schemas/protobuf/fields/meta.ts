@@ -1,5 +1,5 @@
-// Field numbers of what the messages of all groups share, in the form of core.ts. The last eight lines are written by
-// hand: the envelope around every body, and messages that JSON writes as one word or one list.
+// Field numbers of the messages that all groups share, in the form of core.ts. The last nine lines are written by hand:
+// the envelope of every body, and the messages that JSON represents as a single value or a list.
 export const META = `
 ObjectMeta: name=1 generateName=2 namespace=3 selfLink=4 uid=5 resourceVersion=6 generation=7:int64
   creationTimestamp=8:Time deletionTimestamp=9:Time! deletionGracePeriodSeconds=10:int64! labels=11:string{}

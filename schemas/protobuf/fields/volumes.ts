@@ -1,4 +1,4 @@
-// Field numbers of the messages of `v1` about volumes, in the form of core.ts.
+// Field numbers of the volume messages of `v1`, in the form of core.ts.
 export const VOLUMES = `
 Volume: name=1~ *=2:VolumeSource
 VolumeSource: hostPath=1:HostPathVolumeSource! emptyDir=2:EmptyDirVolumeSource!
