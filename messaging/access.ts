@@ -1,4 +1,4 @@
-// The requests by which a gateway has a host authenticate and authorize its clients: `api.access.<operation>._._`.
+// The requests that a gateway sends to a host to authenticate and authorize its clients: `api.access.<operation>._._`.
 import type { Attributes } from '../schemas/access/attributes.ts';
 import type { ReviewKind } from '../schemas/access/reviews.ts';
 import type { UserInfo } from '../schemas/access/user.ts';
@@ -8,15 +8,15 @@ import type { Clock } from './ports.ts';
 
 export const ACCESS_VERB = 'access';
 
-/** Starts every token that `troupe kubeconfig create` issues. */
+/** The prefix of every token that `troupe kubeconfig create` issues. */
 export const ISSUED_TOKEN_PREFIX = 'troupe_';
 
-/** The operation `check`. The reply is the UserInfo that the request counts as. */
+/** The `check` operation. The reply is the effective user of the request. */
 export interface AccessCheck {
-  /** A user whom the gateway has authenticated, or else a bearer token. */
+  /** Either a user that the gateway has authenticated, or a bearer token. */
   readonly user?: UserInfo;
   readonly token?: string;
-  /** Instead of both: the ID of an issued credential that NATS has authenticated. */
+  /** An alternative to `user` and `token`: the ID of an issued credential that NATS has authenticated. */
   readonly credential?: string;
   readonly impersonate?: UserInfo;
   /** Without attributes, the client is only authenticated. */
@@ -37,16 +37,16 @@ export interface ReviewRequest {
 export interface Readiness {
   /** A quorum confirms the leader of the store. */
   readonly quorum: boolean;
-  /** The host's view has everything that this leader has. */
+  /** The host's view has caught up with that leader. */
   readonly view: boolean;
 }
 
-/** How long a host waits for either before it reports that it is not ready. */
+/** How long a host waits for each check before it reports that it is not ready. */
 export const READINESS_MS = 2_000;
 
 /** How often an open watch or stream is authorized again. */
 const RECHECK_MS = 10_000;
-/** It survives checks that reach no verdict for this long, which covers an election. */
+/** How long a request stays open while checks fail without a decision. Long enough for a leader election. */
 const UNVERIFIED_MS = 30_000;
 
 /** Repeats `check` while a request is open. Resolves to the error that must end it, or undefined once it has ended. */

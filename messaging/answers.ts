@@ -1,17 +1,17 @@
-// One request, many answers: the protocol of `Bus.stream`, the same in both worlds. The answering side ends with an
-// empty message that carries Troupe-End. Answers not yet taken are bounded; nothing is ever left out silently: a
-// lost connection, an overflow or silence ends the iteration with an error.
+// The protocol of `Bus.stream`, shared by the NATS and in-memory buses: one request with many replies. The responder
+// ends with an empty message that has the Troupe-End header. Unread replies are bounded, and none is dropped silently:
+// a lost connection, an overflow or an idle timeout ends the iteration with an error.
 import { fromStatus, isStatus, TroupeError } from '../schemas/errors.ts';
 import { BoundedQueue } from './bounded-queue.ts';
 import { HEADER } from './envelope.ts';
 import type { Bus, Clock, Message, StreamOptions, Timer } from './ports.ts';
 
-/** Answers that may wait for the reader. */
+/** The maximum number of unread replies. */
 const MAX_WAITING = 65_536;
 const MAX_WAITING_BYTES = 64 * 1024 * 1024;
 const EMPTY = new Uint8Array(0);
 
-/** Sends when the iteration starts; sends `<reply>.cancel` when it is left before the end. */
+/** Sends the request when the iteration starts, and publishes to `<reply>.cancel` if the iteration exits early. */
 export async function* answers(
   bus: Bus,
   clock: Clock,

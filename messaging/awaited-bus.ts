@@ -1,5 +1,5 @@
-// A bus before its connection: until there is one it is as a bus that has lost it, and from then on it is that bus. Who
-// can work without the cluster can so start without it.
+// A Bus whose connection is still pending. It behaves as a disconnected bus until the connection exists, and then
+// delegates to it. This lets a component start before the cluster is reachable.
 import { TroupeError } from '../schemas/errors.ts';
 import { answers } from './answers.ts';
 import type {
@@ -15,7 +15,7 @@ import type {
   Subscription,
 } from './ports.ts';
 
-/** What servers take when they say nothing else. */
+/** The default `max_payload` of NATS servers. */
 const MAX_PAYLOAD_BYTES = 1_048_576;
 
 export class AwaitedBus implements Bus {
@@ -23,10 +23,10 @@ export class AwaitedBus implements Bus {
   private bus: Bus | undefined;
   private isClosed = false;
   private readonly listeners = new Set<(status: BusStatus) => void>();
-  /** What is to be done as soon as there is a connection. */
+  /** The subscriptions to create once connected. */
   private readonly waiting = new Set<(bus: Bus) => void>();
 
-  /** A connection that never comes is whoever awaits it to deal with. */
+  /** The caller must handle a rejection of the pending connection. */
   constructor(coming: Promise<Bus>, clock: Clock) {
     this.clock = clock;
     coming.then(

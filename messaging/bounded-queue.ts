@@ -1,5 +1,5 @@
-// A first-in, first-out queue bounded by count and bytes. After one overflow it accepts nothing more, so its reader
-// never gets an item from behind a gap.
+// A FIFO queue bounded by count and bytes. After one overflow it rejects all further items, so its reader never
+// receives an item that follows a gap.
 export class BoundedQueue<T> {
   readonly #maxItems: number;
   readonly #maxBytes: number;

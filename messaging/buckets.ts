@@ -1,11 +1,11 @@
-// The settings of a bucket and the refusal of a write, the same in both worlds.
+// Bucket settings and write errors, shared by the NATS and in-memory stores.
 import { isStatus, TroupeError } from '../schemas/errors.ts';
 import type { BucketOptions, Entry } from './ports.ts';
 
-/** Values a bucket keeps per key unless told otherwise; also the most that the KV specification allows. */
+/** The default number of values that a bucket keeps per key, and the maximum that the KV specification allows. */
 export const MAX_HISTORY = 64;
 
-/** Expected of a key of which nothing is stored, not even that it was deleted. */
+/** The expected revision for a key that has no entry at all, not even a delete marker. */
 export const NEVER = -1;
 
 export interface BucketSettings {
@@ -15,7 +15,7 @@ export interface BucketSettings {
   readonly replicas: number;
 }
 
-/** The given settings with what is left out filled in. */
+/** Returns the settings with defaults applied. */
 export function settingsOf(options: BucketOptions): BucketSettings {
   return {
     history: options.history ?? MAX_HISTORY,
@@ -25,7 +25,7 @@ export function settingsOf(options: BucketOptions): BucketSettings {
   };
 }
 
-/** Throws CONFLICT when a given option differs from what the bucket has. */
+/** Throws CONFLICT if a given option differs from the bucket's existing setting. */
 export function checkSettings(name: string, has: BucketSettings, options: BucketOptions): void {
   for (const option of ['history', 'storage', 'maxAgeMs', 'replicas'] as const) {
     const wanted = options[option];
@@ -35,7 +35,7 @@ export function checkSettings(name: string, has: BucketSettings, options: Bucket
   }
 }
 
-/** Throws BAD_REQUEST for settings that no bucket can have. */
+/** Throws BAD_REQUEST for invalid settings. */
 export function checkOptions(name: string, options: BucketOptions): void {
   const { history } = settingsOf(options);
   if (Number.isInteger(history) && history >= 1 && history <= MAX_HISTORY) return;
@@ -72,7 +72,7 @@ export function isStoreFull(error: unknown): boolean {
   return causes?.[0]?.reason === STORE_FULL;
 }
 
-/** A delete marker has an empty body, which every KV client expects. Its value is a header, and NATS limits those. */
+/** KV clients expect a delete marker to have an empty body, so its value goes in a header, whose size NATS limits. */
 export const MAX_MARKER_BYTES = 60 * 1024;
 
 /** Errors: `TOO_LARGE`. */

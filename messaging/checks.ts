@@ -1,5 +1,5 @@
-// What may be a subject, a key, a filter, a header or the name of a bucket. Both worlds refuse the same things with
-// the same words, before anything leaves the process.
+// Validates subjects, keys, filters, headers and bucket names before anything is sent. The NATS and in-memory adapters
+// share these checks, so they reject the same input with the same errors.
 import { TroupeError } from '../schemas/errors.ts';
 import type { Headers } from './ports.ts';
 import { PREFIX } from './subjects.ts';
@@ -7,7 +7,7 @@ import { PREFIX } from './subjects.ts';
 /** `max_payload` of the servers that Troupe starts: 1 MiB of any text fits, even with every character escaped. */
 export const OWN_MAX_PAYLOAD_BYTES = 8 * 1_048_576;
 
-/** The end of a TOO_LARGE message, if a server setting would help. */
+/** A hint to append to a TOO_LARGE message, if a server setting would help. */
 export function payloadAdvice(maxPayloadBytes: number): string {
   return maxPayloadBytes < OWN_MAX_PAYLOAD_BYTES ? '; set "max_payload: 8MB" on the NATS servers' : '';
 }
@@ -34,7 +34,7 @@ export function checkBucketName(name: string): void {
   if (!BUCKET.test(name)) throw new TroupeError('BAD_REQUEST', `"${name}" is not a valid bucket name`);
 }
 
-/** A subject to send to: no wildcards, and not so long that the server would end the whole connection over it. */
+/** Validates a subject to publish to: no wildcards, and not so long that the server would close the connection. */
 export function checkSubject(subject: string): void {
   if (subject.length > MAX_SUBJECT) {
     const text = `a subject of ${subject.length} characters exceeds the limit of ${MAX_SUBJECT}`;
@@ -51,20 +51,20 @@ function isPlain(subject: string): boolean {
   );
 }
 
-/** Room for what is put behind a reply subject, such as `.cancel`. */
+/** Leaves room for a suffix on a reply subject, such as `.cancel`. */
 const MAX_REPLY = MAX_SUBJECT - 64;
 
 /**
- * Where an answer may go; undefined when the message wants none, or names what no answer may be sent to. Whoever asks
- * chooses this subject, but we are the sender: an answer must not become a request to the server (`$JS.API.…` obeys
- * whatever it is sent) or to one of our own mailboxes.
+ * Returns the reply subject, or undefined if there is none or it is unsafe. The requester chooses this subject, but
+ * this process publishes to it. A reply must not become a request to the server (`$JS.API.…` executes whatever it
+ * receives) or to one of Troupe's own subjects.
  */
 export function replyOf(subject: string | undefined): string | undefined {
   if (!subject || subject.length > MAX_REPLY || !isPlain(subject)) return undefined;
   return subject.startsWith('$') || subject.startsWith(`${PREFIX}.`) ? undefined : subject;
 }
 
-/** A subject to listen to: `*` for a token, a trailing `>` for the rest. */
+/** Validates a subject to subscribe to: `*` matches one token, and a trailing `>` matches the rest. */
 export function checkPattern(pattern: string): void {
   if (!SUBJECT.test(pattern) || /(^|\.)>\./.test(pattern)) {
     throw new TroupeError('BAD_REQUEST', `"${pattern}" is not a valid subject to subscribe to`);

@@ -1,7 +1,7 @@
-// The end of something that many wait for at once: of a host, an agent, a connection.
+// An AbortController for a shutdown that many listeners wait for, such as that of a host, an agent or a connection.
 import { setMaxListeners } from 'node:events';
 
-/** More than ten listeners are a leak to Node, and it says so; here each of them waits, and leaves afterwards. */
+/** Disables Node's leak warning for more than ten listeners. Many are expected here, and each removes itself. */
 export function sharedEnding(): AbortController {
   const ending = new AbortController();
   setMaxListeners(0, ending.signal);

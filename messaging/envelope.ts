@@ -1,24 +1,26 @@
-// What every message carries beside its body: header names, and JSON to and from bytes. Bodies are plain JSON, so
-// that anyone with a NATS client can read and write them.
+// The message format: header names, JSON encoding and error replies. Bodies are plain JSON, so that any NATS client can
+// read and write them.
 import { fromStatus, isStatus, type Status, TroupeError } from '../schemas/errors.ts';
 import type { Headers, Message } from './ports.ts';
 
 export const HEADER = {
-  /** Identifies the request; every copy has the same. Without a session, it is the idempotency key of a write. */
+  /**
+   * Identifies the request, and is the same in every retry. Without a session, it is the idempotency key of a write.
+   */
   id: 'Troupe-Id',
   /** The number of a write in its sender's session; see `session.ts`. */
   session: 'Troupe-Session',
-  /** Who sent it: `host/h1`, `node/n1`, `pods.default.web`. */
+  /** The sender: `host/h1`, `node/n1`, `pods.default.web`. */
   from: 'Troupe-From',
   /** From a gateway or host: the already authorized user that it writes for, as a JSON UserInfo. */
   user: 'Troupe-User',
   /** Between hosts: the access check, as URL-encoded JSON, that a limited user's open watch must keep passing. */
   recheck: 'Troupe-Recheck',
-  /** The revision of the sender's record: a receiver refuses one lower than it has seen. */
+  /** The revision of the sender's record. A receiver rejects a lower one than it has already seen. */
   fence: 'Troupe-Fence',
-  /** Between hosts and nodes: counts the machines that have held the node's name. */
+  /** Between hosts and nodes: incremented each time another machine takes over the node's name. */
   epoch: 'Troupe-Epoch',
-  /** Milliseconds from its sending on for which somebody waits for the answer: clocks of machines differ. */
+  /** How many milliseconds the sender waits for the reply. It is a duration because clocks differ between machines. */
   timeout: 'Troupe-Timeout',
   /** Options of an API verb, a JSON object. */
   options: 'Troupe-Options',
@@ -26,32 +28,32 @@ export const HEADER = {
   end: 'Troupe-End',
   /** Streams: the number of this message in its direction, from 1. */
   sequence: 'Troupe-Sequence',
-  /** Streams: the newest number sent, in a message that has none of its own. */
+  /** Streams: the last sequence number sent, in a message that has no number of its own. */
   last: 'Troupe-Last',
-  /** Streams: `<node>.<token>`, where the accepting side goes on once the opening side does. */
+  /** Streams: `<node>.<token>`, which identifies the subjects that both sides switch to after the stream opens. */
   meeting: 'Troupe-Stream',
-  /** Streams: which of the stream's channels the bytes are of, such as `stdout`. */
+  /** Streams: the channel that the bytes belong to, such as `stdout`. */
   channel: 'Troupe-Channel',
-  /** Streams: `1` when nothing more comes in this channel from this side. */
+  /** Streams: `1` when the sender closes this channel. */
   close: 'Troupe-Close',
-  /** Streams: bytes that each channel takes unread. */
+  /** Streams: the flow-control window, in unread bytes per channel. */
   window: 'Troupe-Window',
-  /** Streams: bytes of the channel that have been read in all. */
+  /** Streams: the total number of bytes read from the channel. */
   credit: 'Troupe-Credit',
   /**
    * Between a gateway and a host. On a request: the gateway accepts batches, which it forwards without decoding. On a
-   * batch of a watch, (one event a line): the last resource version. On a batch of a list (an array): its metadata.
+   * watch batch (one event per line): the last resource version. On a list batch (an array): the list's metadata.
    */
   batch: 'Troupe-Batch',
-  /** What an apply did: `created`, `configured` or `unchanged`. */
+  /** The result of an apply: `created`, `configured` or `unchanged`. */
   result: 'Troupe-Result',
-  /** Warnings about an accepted request, a JSON list of sentences. */
+  /** Warnings about an accepted request, as a JSON array of strings. */
   warning: 'Troupe-Warning',
-  /** To a Service as a subject: the HTTP method; GET without a body, POST with one, when absent. */
+  /** On a request to a Service's subject: the HTTP method. Defaults to GET without a body and POST with one. */
   method: 'Troupe-Method',
-  /** To a Service as a subject: path and query, instead of what the subject says. */
+  /** On a request to a Service's subject: the path and query, overriding the path in the subject. */
   path: 'Troupe-Path',
-  /** From a Service as a subject: the HTTP status of the answer. */
+  /** On a reply from a Service's subject: the HTTP status. */
   status: 'Troupe-Status',
   traceparent: 'traceparent',
   /** The names NATS micro services use for errors. */
@@ -78,7 +80,7 @@ export function decode(data: Uint8Array): unknown {
   }
 }
 
-/** The answer's value; an answer that is a failed Status is thrown as its TroupeError. */
+/** Decodes a reply. A failed Status is thrown as its TroupeError. */
 export function answerOf(message: Message): unknown {
   const value = decode(message.data);
   if (isFailure(value)) throw fromStatus(value);
@@ -89,11 +91,14 @@ export function isFailure(value: unknown): value is Status {
   return isStatus(value) && value.status === 'Failure';
 }
 
-/** Bounds of a refusal: it may quote what it refuses, which may be as large as NATS carries. */
+/**
+ * Size limits of an error reply. An error can quote the rejected input, which can be as large as the NATS payload
+ * limit.
+ */
 const MAX_TEXT = 8_192;
 const MAX_CAUSES = 32;
 
-/** The Status of an error, of a size that can be sent whatever it quotes. */
+/** Converts an error to a Status, truncated so that it always fits in a message. */
 export function statusOf(error: TroupeError): Status {
   const { details: all, ...status } = error.toStatus();
   const { causes, ...others } = all!;
@@ -110,7 +115,7 @@ function cut(text: string): string {
   return text.length <= MAX_TEXT ? text : `${text.slice(0, MAX_TEXT)}…`;
 }
 
-/** Answers with an error, as a Status in the body and as NATS micro services do in headers. */
+/** Replies with an error: a Status in the body, and the NATS micro error headers. */
 export function respondError(message: Message, error: TroupeError): void {
   message.respond(encode(statusOf(error)), errorHeaders(error));
 }
@@ -120,7 +125,7 @@ export function errorHeaders(error: TroupeError): Headers {
   return { [HEADER.serviceError]: oneLine(error.message), [HEADER.serviceErrorCode]: code };
 }
 
-/** Any thrown thing as an operating error. */
+/** Converts any thrown value to a TroupeError. */
 export function asTroupeError(error: unknown): TroupeError {
   if (error instanceof TroupeError) return error;
   const text = error instanceof Error ? error.message : String(error);

@@ -1,4 +1,4 @@
-// A fact on the wire, as hosts announce it and clients hear it.
+// The wire format of a fact, which hosts publish and clients subscribe to.
 
 /** A notification of a state change, in CloudEvents 1.0 format. */
 export interface Fact {

@@ -1,10 +1,10 @@
-// A binary heap: the first by a given order is always at hand. Deadlines and timers wait in it.
+// A binary heap ordered by a comparator. Used for deadlines and timers.
 
 export class Heap<T> {
   readonly #before: (left: T, right: T) => boolean;
   #items: T[] = [];
 
-  /** @param before whether the left one comes first; of equals either may. */
+  /** @param before whether the left item comes first. Equal items may come in any order. */
   constructor(before: (left: T, right: T) => boolean) {
     this.#before = before;
   }
@@ -29,7 +29,7 @@ export class Heap<T> {
     items[index] = item;
   }
 
-  /** Takes the first one out. */
+  /** Removes and returns the first item. */
   pop(): T | undefined {
     const items = this.#items;
     const first = items[0];

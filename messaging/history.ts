@@ -1,4 +1,4 @@
-// The history of an object on the wire, and how a request names a point in the past.
+// The wire format of an object's history, and of the point in time that a request refers to.
 import { TroupeError } from '../schemas/errors.ts';
 
 /** A revision, or a time as a Date or in RFC 3339. */
@@ -13,7 +13,7 @@ export interface FieldChange {
   readonly oldValue?: unknown;
 }
 
-/** What led to a change, derived from the stored records. */
+/** The cause of a change, derived from the stored records. */
 export interface ChangeCause {
   readonly type: 'create' | 'update' | 'delete' | 'message' | 'timer' | 'quarantine' | 'unknown';
   /** The `Troupe-Id` of the request or message. */

@@ -1,5 +1,5 @@
-// Who an actor is, and how that is spelled as a KV key and as subject tokens. The only place that knows the escape.
-// Plain Kubernetes names stay readable: a dot becomes `_`, any other character that NATS refuses becomes `=XX`.
+// The identity of an actor, and its encoding as a KV key and as subject tokens. Only this file implements the escaping.
+// Plain Kubernetes names stay readable: a dot becomes `_`, and any other character that NATS rejects becomes `=XX`.
 import { TroupeError } from '../schemas/errors.ts';
 
 /** Identity of an actor. Cluster-scoped kinds have the empty namespace. */
@@ -11,7 +11,7 @@ export interface ActorId<Plural extends string = string> {
 
 const PLAIN = /^[A-Za-z0-9-]+$/;
 
-/** One name as one token. The empty text becomes `_`. */
+/** Encodes a name as one token. The empty string becomes `_`. */
 export function toToken(text: string): string {
   if (text === '') return '_';
   if (PLAIN.test(text)) return text;
@@ -38,9 +38,9 @@ function hex(character: string): string {
   return out;
 }
 
-/** Every listener of a change parses the same key. */
+/** A one-entry cache, because every listener of a change parses the same key. */
 let lastParsed: { readonly key: string; readonly id: ActorId } | undefined;
-/** One message asks many times for the key and shard of the same actor. */
+/** A one-entry cache, because handling one message needs the key and shard of the same actor many times. */
 const last = { plural: '', namespace: '', name: '', key: '._._', hash: -1 };
 
 declare const PLURAL: unique symbol;
@@ -73,7 +73,7 @@ export function idOfKey(key: string): ActorId {
   return lastParsed.id;
 }
 
-/** The slice of all identities this one belongs to: FNV-1a over its key, so that any language can compute it. */
+/** The actor's shard: FNV-1a of its key modulo the shard count, so that any language can compute it. */
 export function shardOf(id: ActorId, shards: number): number {
   const key = keyOf(id);
   if (last.hash < 0) last.hash = hashOf(key);

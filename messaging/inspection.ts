@@ -46,7 +46,7 @@ export interface ActorMessage {
   /** The commit that the message caused, and the state after it. */
   readonly revision?: number;
   readonly state?: unknown;
-  /** The error code, if it was rejected. */
+  /** The error code, if the message was rejected. */
   readonly error?: string;
 }
 

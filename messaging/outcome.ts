@@ -1,21 +1,22 @@
-// What an error says about a write. See docs/guarantees.md for the contract that senders and hosts keep with these.
+// Classifies errors by what they prove about the outcome of a write. docs/guarantees.md has the contract that senders
+// and hosts follow.
 import { ERRORS, type ErrorDetails, hasCode, TroupeError } from '../schemas/errors.ts';
 
-/** True for a verdict on the request, as opposed to overload, an outage or an unknown outcome. */
+/** True if the request was rejected, as opposed to an overload, an outage or an unknown outcome. */
 export function isRefusal(error: unknown): error is TroupeError {
   if (!(error instanceof TroupeError) || staleStampRevision(error) !== undefined) return false;
-  // With causes it is a verdict, such as that of a disruption budget.
+  // With causes, a 429 is a rejection, such as by a disruption budget.
   if (error.code === 'TOO_MANY_REQUESTS') return error.details.causes !== undefined;
   return ERRORS[error.code].http < 500;
 }
 
-/** True if the error proves that the copy which it answers was not applied. */
+/** True if the error proves that this copy of the request was not applied. */
 export function isNotApplied(error: TroupeError): boolean {
   const { http } = ERRORS[error.code];
   return http < 500 || http === 503;
 }
 
-/** Marks a refusal that is stored, so that no other copy of the request can be applied. */
+/** Marks a rejection as stored, which means that no other copy of the request can be applied. */
 export function asFinal(refusal: TroupeError): TroupeError {
   return withDetails(refusal, { ...refusal.details, final: true });
 }
@@ -24,13 +25,13 @@ export function isFinal(error: unknown): boolean {
   return error instanceof TroupeError && error.details.final === true;
 }
 
-/** The refusal as the caller sees it. */
+/** Removes the `final` mark before the error reaches the caller. */
 export function withoutFinal(refusal: TroupeError): TroupeError {
   const { final: _final, ...details } = refusal.details;
   return withDetails(refusal, details);
 }
 
-/** For an error that is true of one copy, while another copy may be applied. */
+/** Wraps an error that concerns one copy of a request, while another copy may still be applied. */
 export function unknownOutcome(error: TroupeError): TroupeError {
   if (error.code === 'TIMEOUT') return error;
   return new TroupeError('TIMEOUT', `the request may have been applied; a retry got: ${error.message}`, {
@@ -46,7 +47,10 @@ export function wasApplied(error: unknown): boolean {
   return hasCode(error, 'TIMEOUT') && error.details.applied === true;
 }
 
-/** The actor may have forgotten this request. A sender with no other copy in flight stamps it with `revision`. */
+/**
+ * The actor may no longer have the outcome of this request. A sender with no other copy in flight retries it, stamped
+ * with `revision`.
+ */
 export function staleStamp(key: string, revision: number): TroupeError {
   const text = `"${key}" no longer remembers requests from before revision ${revision}`;
   return new TroupeError('GONE', text, { details: { stampRevision: revision } });

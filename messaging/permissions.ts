@@ -1,17 +1,17 @@
-// What each kind of NATS user of a cluster may publish and listen to. Pure: a table that the credentials are made
-// from and that a spec reads. Hosts and administrators may do everything in the cluster's account; a node only what
-// is its own; a token only asks to join; a limited user only sends API requests under its own ID.
+// The subjects that each role of NATS user may publish and subscribe to. Credentials are built from this table, and a
+// spec checks it. Hosts and administrators may do everything in the cluster's account. A node may use only its own
+// subjects, a join token may only request to join, and a limited user may only send API requests under its own ID.
 import { toToken } from './identity.ts';
 import { SERVICE_GROUP } from './service.ts';
 import { subjectsOf } from './subjects.ts';
 import { userInbox } from './user-subjects.ts';
 
-/** Kinds of users. */
+/** The roles of NATS users. */
 export type Role = 'admin' | 'host' | 'node' | 'token' | 'user';
 
 export interface Member {
   readonly role: Role;
-  /** Of the host or node; of a token or a user's credential, its ID. */
+  /** The name of the host or node, or the ID of the token or user credential. */
   readonly name: string;
 }
 
@@ -20,25 +20,28 @@ export interface Permissions {
   readonly subscribe: readonly string[];
 }
 
-/** Kinds whose facts a node follows, for its pods' sake. Facts hold no values. */
+/** The kinds whose facts a node subscribes to in order to run its pods. Facts contain no object data. */
 const FOLLOWED = ['pods', 'configmaps', 'secrets', 'persistentvolumeclaims', 'nodes'];
 
 /**
- * Of a user of the servers' own account: asks them what they are, tells them who is revoked, has them elect a leader.
- * No more, since all that is stored passes through that account from one server to another.
+ * The permissions of a system account user: query the servers, push revocations and trigger elections. It gets no more,
+ * because all stored data is replicated through that account.
  */
 export const SYSTEM_PERMISSIONS: Permissions = {
   publish: ['$SYS.REQ.SERVER.PING.*', '$SYS.REQ.CLAIMS.UPDATE', '$NRG.V.>'],
   subscribe: ['_INBOX.>'],
 };
 
-/** Of a host there: hears how the servers are, and has them elect a leader. Who is revoked they hear from who signs. */
+/**
+ * The permissions of a host in the system account: query the servers and trigger elections. Only the holder of the
+ * signing keys pushes revocations.
+ */
 export const HOST_SYSTEM_PERMISSIONS: Permissions = {
   publish: ['$SYS.REQ.SERVER.PING.RAFTZ', '$SYS.REQ.SERVER.PING.JSZ', '$NRG.V.>'],
   subscribe: ['_INBOX.>'],
 };
 
-/** Undefined: everything in the account. */
+/** Undefined means full access to the account. */
 export function permissionsOf({ role, name }: Member, cluster: string): Permissions | undefined {
   const subjects = subjectsOf(cluster);
   const inbox = `${inboxOf({ role, name })}.>`;
@@ -48,9 +51,9 @@ export function permissionsOf({ role, name }: Member, cluster: string): Permissi
       return undefined;
     case 'node':
       return {
-        // Whoever asks it something listens to an inbox that nobody can guess. NATS' `allow_responses` would let it
-        // say anything anywhere: it could send itself a message that asks for an answer there. Who leaves a stream
-        // of answers says so below the inbox they come to.
+        // A node may publish to requesters' inboxes, whose names are unguessable. NATS' `allow_responses` would be
+        // unsafe: the node could send itself a request with any reply subject, and then publish there. It also
+        // publishes under its own inbox, to cancel a stream of replies.
         publish: [subjects.fromNode(name).all, subjects.beat(name), `${ASKERS}.>`, inbox],
         subscribe: [
           `${subjects.nodeAll(name).slice(0, -1)}>`,
@@ -68,15 +71,18 @@ export function permissionsOf({ role, name }: Member, cluster: string): Permissi
   }
 }
 
-/** As a member of Services that are subjects: its share of the requests, never a copy of all, and what it is. */
+/**
+ * The subscriptions for serving Service subjects: only in the queue group, so that a node never sees all requests, and
+ * NATS micro discovery.
+ */
 function serving(services: string): string[] {
   return [`${services} ${SERVICE_GROUP}`, '$SRV.>'];
 }
 
-/** Below it those listen for answers who may ask nodes. */
+/** The inbox prefix of the users that may send requests to nodes. */
 const ASKERS = '_INBOX';
 
-/** The prefix of a user's inboxes: its own, so that nobody who may not listen to everything hears another's answers. */
+/** A user's inbox prefix. Each restricted user has its own, so that it cannot receive another user's replies. */
 export function inboxOf({ role, name }: Member): string {
   if (role === 'user') return userInbox(name);
   return role === 'admin' || role === 'host' ? ASKERS : `_INBOX_${role}_${toToken(name)}`;

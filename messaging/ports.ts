@@ -1,6 +1,6 @@
-// The ports through which the message side of Troupe touches the world: time, chance, the bus, the store and the
-// trace. Real adapters are in `nats/` and `system/`, their twins in `memory/`; both pass the same conformance specs.
-// Code behind these ports never knows which side it runs on.
+// The ports for time, randomness, the bus, the store and logging. The real adapters are in `nats/` and `system/`, and
+// the simulated ones in `memory/`. Both pass the same conformance specs, and code that uses a port does not know which
+// adapter it has.
 import type { TroupeError } from '../schemas/errors.ts';
 import type { Tracer } from './telemetry/tracer.ts';
 
@@ -35,40 +35,43 @@ export interface Random {
 
 export type Headers = Readonly<Record<string, string>>;
 
-/** One message as it arrives. */
+/** A received message. */
 export interface Message {
   readonly subject: string;
   readonly data: Uint8Array;
   readonly headers: Headers;
-  /** The subject the sender waits on, when it expects an answer. */
+  /** The reply subject, if the sender expects a reply. */
   readonly reply: string | undefined;
-  /** Answers the sender; a no-op when it expects none. */
+  /** Replies to the sender. Does nothing if there is no reply subject. */
   respond(data: Uint8Array, headers?: Headers): void;
 }
 
 export interface Subscription {
   /** Stops delivery at once. */
   unsubscribe(): void;
-  /** Takes nothing new, and resolves when what the server had taken before has been delivered. Never rejects. */
+  /**
+   * Stops new deliveries, and resolves when the messages that the server had already accepted are delivered. Never
+   * rejects.
+   */
   drain(): Promise<void>;
 }
 
 export interface RequestOptions {
-  /** Bound on the wait for the answer. */
+  /** How long to wait for the reply. */
   readonly timeoutMs: number;
   readonly headers?: Headers;
 }
 
 export interface StreamOptions {
   readonly headers?: Headers;
-  /** The stream fails with TIMEOUT when nothing came for so long; 0 waits for ever. */
+  /** The stream fails with TIMEOUT after this long without a message. 0 disables the timeout. */
   readonly idleMs: number;
   readonly signal?: AbortSignal;
 }
 
-/** A request that is answered as often as the other side likes, on a subject of its own. */
+/** A request with its own reply subject, on which any number of replies can arrive. */
 export interface AnswerChannel {
-  /** The subject the answers come to. */
+  /** The reply subject. */
   readonly reply: string;
   /** Sends the request, or calls the channel's `onFailure`. */
   send(): void;
@@ -151,7 +154,7 @@ export interface Entry {
   readonly createdAt: number;
 }
 
-/** What a watch yields: an entry, or the mark that everything up to `revision` has been yielded. */
+/** A watch event: an entry, or a marker that all entries up to `revision` have been yielded. */
 export type WatchEvent =
   | { readonly type: 'entry'; readonly entry: Entry }
   | { readonly type: 'current'; readonly revision: number };
@@ -160,15 +163,15 @@ export interface WatchOptions {
   /** A key with `*` and `>` as in subjects. Default: all keys. */
   readonly filter?: string;
   /**
-   * First revision to yield, when resuming. Without it the newest entry of each key comes first (deletions left
-   * out), then `current`, then every change.
+   * The first revision to yield, when resuming. Without it, the watch yields the newest entry of each key (except
+   * deletions), then `current`, then every change.
    */
   readonly fromRevision?: number;
   readonly signal?: AbortSignal;
 }
 
 export interface ReadOptions {
-  /** Has a quorum confirm the leader first. */
+  /** If true, a quorum confirms the leader before the read. */
   readonly confirmed?: boolean;
 }
 
@@ -176,9 +179,12 @@ export interface BucketOptions {
   /** Values kept per key. Default 64. */
   readonly history?: number;
   readonly storage?: 'file' | 'memory';
-  /** Entries vanish after so long. Default: never. */
+  /** Entries expire after this long. Default: never. */
   readonly maxAgeMs?: number;
-  /** Copies of each write. Default: what the bucket has; for a new one 3 where NATS is a cluster, else 1. */
+  /**
+   * The number of replicas. Default: the bucket's current number; for a new bucket, 3 in a NATS cluster and otherwise
+   * 1.
+   */
   readonly replicas?: number;
   /** False: a missing bucket is an error `NOT_FOUND` and is not created. */
   readonly create?: boolean;
@@ -191,37 +197,37 @@ export interface BucketUsage {
   readonly sizeBytes: number;
   /** The oldest revision that a watch can start from. */
   readonly firstRevision: number;
-  /** What the quota of the bucket or its account still allows; undefined without a quota. */
+  /** The remaining quota of the bucket or its account; undefined without a quota. */
   readonly freeBytes: number | undefined;
   /** False if the bucket's settings prevent overwriting removed values on disk. */
   readonly canErase: boolean;
 }
 
 /**
- * A key-value bucket with one revision over all keys. Reads come from the leader, but one that is cut off or deposed
- * answers with old data for a while. Only `lastRevision` and a `confirmed` get see every acknowledged write; without a
- * quorum they fail with `UNAVAILABLE` or `TIMEOUT`.
- * Write errors: `UNSURE` (stored at most once, possibly later). All others prove that the write was not and will not
- * be stored: `STALE_REVISION`, `UNAVAILABLE` (see also `isStoreFull`), `TOO_LARGE`, `FORBIDDEN`, `NOT_FOUND`.
+ * A key-value bucket with one revision sequence for all keys. Reads come from the leader, but a partitioned or deposed
+ * leader returns stale data for a while. Only `lastRevision` and a `confirmed` get see every acknowledged write;
+ * without a quorum they fail with `UNAVAILABLE` or `TIMEOUT`.
+ * Write errors: `UNSURE` (stored at most once, possibly later). All others prove that the write was not and will not be
+ * stored: `STALE_REVISION`, `UNAVAILABLE` (see also `isStoreFull`), `TOO_LARGE`, `FORBIDDEN`, `NOT_FOUND`.
  */
 export interface Bucket {
   readonly name: string;
   get(key: string, options?: ReadOptions): Promise<Entry | undefined>;
-  /** The value a key had at this very revision, or undefined when it is not kept. */
+  /** The key's entry at exactly this revision, or undefined if it is not retained. */
   getRevision(key: string, revision: number): Promise<Entry | undefined>;
   /**
-   * Compare and set: writes when the key's newest revision is `expected`. 0: the key must not exist, or be deleted;
-   * `NEVER` (buckets.ts): nor may it have been deleted. Returns the new revision.
+   * Compare-and-set: writes if the key's newest revision is `expected`, and returns the new revision. With 0, the key
+   * must be absent or deleted. With `NEVER` (buckets.ts), it must not have a delete marker either.
    */
   update(key: string, value: Uint8Array, expected: number): Promise<number>;
-  /** Writes without comparing. Only for what has one writer by nature, such as a heartbeat. */
+  /** Writes unconditionally. Only for keys with a single writer, such as a heartbeat. */
   put(key: string, value: Uint8Array): Promise<number>;
   /**
    * Compare and delete; leaves a marker that watchers see. Returns the marker's revision. The marker carries `value`:
    * printable ASCII, of at most `MAX_MARKER_BYTES` (buckets.ts).
    */
   delete(key: string, expected: number, user?: string, value?: Uint8Array): Promise<number>;
-  /** Kept entries of one key, oldest first, deletions included. */
+  /** The retained entries of one key, oldest first, including deletions. */
   history(key: string): Promise<Entry[]>;
   /**
    * Removes a key's entries up to and including `revision`, oldest first. Does nothing if that would remove the current
@@ -234,21 +240,21 @@ export interface Bucket {
   /** When the bucket was created, in epoch milliseconds. A memory bucket is created again after a server restart. */
   createdAt?(): Promise<number>;
   /**
-   * Every retained entry, in order, each (key, revision) once, over reconnections and server restarts. A reader that
-   * lags skips what was removed meanwhile, also by the history limit, and sees only a gap in the revisions.
-   * Ends when `signal` is aborted or the bucket is closed; throws `GONE` when `fromRevision` or the place
-   * to resume from is no longer kept, and the caller starts anew.
+   * Yields every retained entry once and in order, across reconnects and server restarts. A lagging reader skips
+   * entries that were removed in the meantime, including by the history limit, and sees only a gap in the revisions.
+   * Ends when `signal` is aborted or the bucket is closed. Throws `GONE` if `fromRevision` or the revision to resume
+   * from is no longer retained; the caller must then start a new watch.
    */
   watch(options?: WatchOptions): AsyncIterable<WatchEvent>;
 }
 
-/** One server of NATS, by its own answer. */
+/** The properties that one NATS server reports. */
 export interface ServerFacts {
   readonly name: string;
   readonly version: string;
-  /** True when each acknowledged write is on its disk; undefined when it does not tell. */
+  /** True if it syncs each write to disk before acknowledging it; undefined if it does not report this. */
   readonly syncAlways: boolean | undefined;
-  /** How often it syncs otherwise, milliseconds; absent: as it is compiled, every two minutes. */
+  /** Otherwise, its sync interval in milliseconds. If absent, the server's default of two minutes applies. */
   readonly syncEveryMs?: number;
 }
 
@@ -258,23 +264,27 @@ export interface BucketFacts {
   readonly storage: 'file' | 'memory';
 }
 
-/** What the servers really promise, read from the servers' own answers. */
+/** The durability of writes, as the servers report it. */
 export interface Durability {
-  /** Those that answer, by name. */
+  /** The servers that responded, sorted by name. */
   readonly servers: readonly ServerFacts[];
   readonly buckets: readonly BucketFacts[];
-  /** The least of the buckets on disk. */
+  /** The lowest replica count among the file buckets. */
   readonly replicas: number;
-  /** Servers that should keep what is written and are away or behind for the moment. */
+  /** The servers whose replicas are currently offline or lagging. */
   readonly away: readonly string[];
-  /** True when each acknowledged write is on the disk of every server; undefined when the servers do not tell. */
+  /**
+   * True if every server syncs each write to disk before acknowledging it; undefined if the servers do not report this.
+   */
   readonly syncAlways: boolean | undefined;
-  /** Sentences for the user; empty when nothing is to be warned of. */
+  /** Warnings for the user, as complete sentences. */
   readonly warnings: readonly string[];
 }
 
 export interface Store {
-  /** Opens a bucket and creates it when missing; a bucket whose settings differ is an error `CONFLICT`. */
+  /**
+   * Opens a bucket, and creates it if it is missing. Errors: `CONFLICT` if an existing bucket has different settings.
+   */
   bucket(name: string, options?: BucketOptions): Promise<Bucket>;
   /** Deletes a bucket and its contents; does nothing if it does not exist. */
   destroy(name: string): Promise<void>;

@@ -1,10 +1,10 @@
-// A NATS micro service as `nats micro ls`, `info` and `stats` see it (ADR-32), over the Bus port and so the same in
-// both worlds. Unlike the client's own package it counts errors that are answered later, and measures the time until
-// the answer rather than until the receiver returned.
+// Implements a NATS micro service (ADR-32) for `nats micro ls`, `info` and `stats`. It uses only the Bus port, so it
+// works with both adapters. Unlike the NATS client's own package, it counts errors in asynchronous replies, and
+// measures the time until the reply instead of until the handler returns.
 import { encode, HEADER } from './envelope.ts';
 import type { Bus, Clock, Headers, Message, Random, ServiceDescription, Subscription } from './ports.ts';
 
-/** The group in which members of a service share the load. */
+/** The queue group in which the instances of a service share the load. */
 export const SERVICE_GROUP = 'q';
 const NANOS_PER_MS = 1_000_000;
 
@@ -41,7 +41,7 @@ class Endpoint {
     };
   }
 
-  /** The message, with its answer counted. */
+  /** Wraps the message so that its reply is counted in the statistics. */
   counted(message: Message, clock: Clock): Message {
     this.#requests += 1;
     const since = clock.monotonic();

@@ -1,5 +1,5 @@
-// A sender numbers its writes, so that it can send one again without having it applied twice. Each copy carries a
-// stamp in the header `Troupe-Session`, and the actor stores what became of each number (kernel/store/outcomes.ts).
+// A sender numbers its writes, so that it can resend one without having it applied twice. Each copy carries a stamp in
+// the header `Troupe-Session`, and the actor stores the outcome of each number (kernel/store/outcomes.ts).
 import { TroupeError } from '../schemas/errors.ts';
 import { sha256 } from './system/digest.ts';
 
@@ -10,7 +10,7 @@ export interface Stamp {
   readonly floor: number;
   /** A revision that the store had reached before the first copy was sent. */
   readonly since: number;
-  /** Another copy may still be on its way, or may have been applied. */
+  /** Another copy may still be in flight, or may have been applied. */
   readonly isRetry: boolean;
   /** The request's ID is also a key of the caller's own, for copies from other sessions. */
   readonly hasKey?: boolean;
@@ -25,7 +25,7 @@ export type Identity = Stamp | 'key' | 'effect';
 /** One numbered request. */
 export interface Ticket {
   stamp(since: number, isRetry: boolean): Stamp;
-  /** The sender has its reply, or has given up. */
+  /** Called when the sender has received its reply or has given up. */
   end(): void;
 }
 
@@ -82,7 +82,7 @@ export function parseStamp(text: string): Stamp {
   };
 }
 
-/** True if the request can have other copies, so that even a refusal must be stored to be final. */
+/** True if the request can have other copies, so that even a rejection must be stored to be final. */
 export function hasCopies(identity: Identity | undefined): boolean {
   return typeof identity === 'object' ? identity.isRetry || identity.hasKey === true : identity === 'key';
 }

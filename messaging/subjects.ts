@@ -1,11 +1,11 @@
-// Every subject and bucket name of Troupe is built and parsed here and nowhere else: one prefix, the cluster's
-// name, then what the subject is for. Reference documentation is generated from SUBJECTS.
+// Builds and parses every subject and bucket name of Troupe. A subject consists of a prefix, the cluster's name and its
+// purpose. The reference documentation is generated from SUBJECTS.
 import { TroupeError } from '../schemas/errors.ts';
 import { type ActorId, fromToken, toToken } from './identity.ts';
 
 export const PREFIX = 'troupe';
 
-/** The families of subjects, for people; the functions below build them. */
+/** Describes the families of subjects for the documentation. The functions below build them. */
 export const SUBJECTS = {
   api: {
     form: 'troupe.<cluster>.api.<verb>.<plural>.<namespace>.<name>',
@@ -95,7 +95,7 @@ export const SUBJECTS = {
   },
 } as const;
 
-/** What a message says of its sender: the node, when it came below a node's own prefix. */
+/** The sender of a message: the node, if the subject has a node's prefix. */
 interface Heard {
   readonly node?: string;
 }
@@ -136,9 +136,9 @@ export function subjectsOf(cluster: string) {
     mailShard: (shard: number) => `${root}.mail.${shard}.>`,
     node: (node: string, verb: string) => `${root}.node.${toToken(node)}.${verb}`,
     nodeAll: (node: string) => `${root}.node.${toToken(node)}.*`,
-    /** Tells a node to request its NetworkPolicy rules again. */
+    /** Notifies a node that it must request its NetworkPolicy rules again. */
     policiesChanged: (node: string) => `${root}.node.${toToken(node)}.policies.changed`,
-    /** What a node says, by what it is. */
+    /** The subjects that one node publishes on. */
     fromNode: (node: string) => ({
       all: `${from(node)}.>`,
       api: (verb: string, id: ActorId) => `${from(node)}.api.${verb}.${path(id)}`,
@@ -150,7 +150,7 @@ export function subjectsOf(cluster: string) {
       drain: (uid: string) => `${from(node)}.drain.${toToken(uid)}`,
       drained: (asker: string, uid: string) => `${from(node)}.drained.${toToken(asker)}.${toToken(uid)}`,
     }),
-    /** The same, of all nodes: what hosts listen to, and nodes to what is about drains. */
+    /** The same subjects with a wildcard for the node. Hosts subscribe to them, and nodes to the drain subjects. */
     fromNodes: fromAnyNode(root),
     fact: (id: ActorId, fact: string) => `${root}.fact.${path(id)}.${fact}`,
     /** `filter` is a key filter such as `pods.default.*`, or `>`. */
@@ -161,7 +161,7 @@ export function subjectsOf(cluster: string) {
     beats: `${root}.beat.*`,
     hostBeat: (host: string) => `${root}.beat.host.${toToken(host)}`,
     hostBeats: `${root}.beat.host.*`,
-    /** Where a host answers as long as its connection stands. */
+    /** A host replies on this subject for as long as it is connected. */
     hostHere: (host: string) => `${root}.beat.host.${toToken(host)}.here`,
     /** For a kind that users' services host. Its shards are numbered `k0`, `k1`, … */
     hosted: (plural: string) => hostedSubjects(root, plural),
@@ -171,12 +171,12 @@ export function subjectsOf(cluster: string) {
     joins: `${root}.join.*`,
     trust: (verb: string) => `${root}.trust.${verb}`,
     trusts: `${root}.trust.*`,
-    /** Of a host, too: whoever has joined renews below its own name. */
+    /** A node or host renews its credential under its own name. */
     renewal: (role: string, name: string) => `${from(name)}.renew.${role}`,
     renewals: `${root}.from.*.renew.*`,
-    /** A micro service that makes volumes. */
+    /** A NATS micro service that provisions volumes. */
     storage: (name: string, verb: string) => `${root}.storage.${toToken(name)}.${verb}`,
-    /** A Service that is a subject, too. */
+    /** A Service that is exposed as a NATS subject. */
     service: (namespace: string, name: string) => `${root}.svc.${toToken(namespace)}.${toToken(name)}`,
     services: `${root}.svc.>`,
     dead: (id: ActorId) => `${root}.dead.${path(id)}`,
@@ -201,7 +201,7 @@ function fromAnyNode(root: string) {
 
 export type Subjects = ReturnType<typeof subjectsOf>;
 
-/** Where the two sides of a stream speak, once they have met. */
+/** The subjects of a stream after its handshake, one for each direction. */
 export interface Meeting {
   /** To the accepting side. */
   readonly up: string;
@@ -211,12 +211,12 @@ export interface Meeting {
 
 const MEETING = /^[-_=A-Za-z0-9]{1,512}\.[A-Za-z0-9]{8,64}$/;
 
-/** `<node>.<token>`, as the accepting side says it in a header. */
+/** `<node>.<token>`, which the accepting side sends in a header. */
 export function meetingText(node: string, token: string): string {
   return `${toToken(node)}.${token}`;
 }
 
-/** The subjects of a meeting in the cluster that this subject is of; undefined when the text is none. */
+/** The rendezvous subjects for an ID, in the cluster of `subject`. Undefined if the ID is invalid. */
 export function meetingOf(subject: string, text: string | undefined): Meeting | undefined {
   if (text === undefined || !MEETING.test(text)) return undefined;
   const [prefix, cluster] = subject.split('.');
@@ -235,14 +235,16 @@ export function factStreamOf(cluster: string): string {
   return `${bucketsOf(cluster).objects}_facts`;
 }
 
-/** Takes the node's prefix off a subject: the tokens behind the cluster's name, and whose they are. */
+/**
+ * Splits a subject into the sending node, if it has a node's prefix, and the remaining tokens after the cluster's name.
+ */
 function heard(subject: string): Heard & { readonly tokens: readonly string[] } {
   const [, , family, node, ...tokens] = subject.split('.');
   if (family === 'from' && node) return { node: fromToken(node), tokens };
   return { tokens: subject.split('.').slice(2) };
 }
 
-/** Reads `…api.<verb>.<plural>.<namespace>.<name>`, also below a node's prefix. */
+/** Parses `…api.<verb>.<plural>.<namespace>.<name>`, with or without a node's prefix. */
 export function parseApi(subject: string): ApiAddress {
   const { tokens, ...by } = heard(subject);
   const [family, verb, plural, namespace, name, ...more] = tokens;
@@ -252,7 +254,7 @@ export function parseApi(subject: string): ApiAddress {
   return { ...by, verb, plural, namespace: fromToken(namespace), name: fromToken(name) };
 }
 
-/** Reads `…mail.<shard>.<plural>.<namespace>.<name>`, also below a node's prefix. */
+/** Parses `…mail.<shard>.<plural>.<namespace>.<name>`, with or without a node's prefix. */
 export function parseMail(subject: string): MailAddress {
   const { tokens, ...by } = heard(subject);
   const [family, shard, plural, namespace, name, ...more] = tokens;
@@ -278,7 +280,7 @@ export function parseNodeFact(subject: string): { node: string; id: ActorId; fac
   return { node, id: { plural, namespace: fromToken(namespace), name: fromToken(name) }, fact };
 }
 
-/** Reads `…from.<node>.drain.<uid>` and `…from.<node>.drained.<asker>.<uid>`. */
+/** Reads `…from.<node>.drain.<uid>` and `…from.<node>.drained.<requester>.<uid>`. */
 export function parseDrain(subject: string): { node: string; uid: string } {
   const { tokens, node = '' } = heard(subject);
   return { node, uid: fromToken(tokens.at(-1) ?? '') };
@@ -333,7 +335,7 @@ export function parseInspect(subject: string): string {
   return subject.split('.').slice(3).join('.');
 }
 
-/** Reads `…beat.<who>`. */
+/** Reads `…beat.<node>`. */
 export function parseBeat(subject: string): string {
   return fromToken(subject.slice(subject.lastIndexOf('.') + 1));
 }

@@ -1,5 +1,5 @@
-// The header `Troupe-User`: on whose behalf a trusted sender writes. Hosts read it only on subjects that require
-// unrestricted credentials.
+// The `Troupe-User` header: the user on whose behalf a trusted sender writes. Hosts read it only on subjects that
+// require unrestricted credentials.
 import type { UserInfo } from '../schemas/access/user.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { HEADER } from './envelope.ts';

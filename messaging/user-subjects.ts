@@ -14,7 +14,7 @@ export function credentialOfInbox(prefix: string): string | undefined {
   return prefix.startsWith(INBOX) ? prefix.slice(INBOX.length).split('.')[0] : undefined;
 }
 
-/** Where a limited credential sends a request that an administrator would send to `subject`. */
+/** The subject on which a limited credential sends a request that an administrator would send to `subject`. */
 export function asUserSubject(subject: string, credential: string): string {
   return subject
     .replace(API, `$1.user.${credential}.$2`)

@@ -20,7 +20,7 @@ export const DELETE_OPTIONS = [
   'orphanDependents',
 ];
 
-/** What the header `Troupe-Options` may hold, by verb. Other verbs take none. */
+/** The options allowed in the `Troupe-Options` header, by verb. Other verbs take none. */
 export const HEADER_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   create: WRITE,
   apply: [...WRITE, 'resourceVersion', 'subresource', 'serverSide', 'force'],
@@ -37,7 +37,7 @@ export const HEADER_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   usage: SELECTORS,
 };
 
-/** What the body of a stream request may hold, by verb. */
+/** The options allowed in the body of a stream request, by verb. */
 export const STREAM_OPTIONS: Readonly<Record<string, readonly string[]>> = {
   logs: [
     'container',
@@ -121,7 +121,7 @@ export function checkedOptions(what: string, given: unknown, known: readonly str
   return options;
 }
 
-/** True when nothing may change. Errors: `BAD_REQUEST` for an unknown value, which may have meant that. */
+/** True for a dry run. Errors: `BAD_REQUEST` for an unknown value, because the client may have intended a dry run. */
 export function isDryRun(options: { readonly dryRun?: unknown } | undefined): boolean {
   const values = [options?.dryRun ?? []].flat();
   if (values.every((value) => value === false || value === '')) return false;
@@ -175,7 +175,7 @@ export function deleteOptionsOf(body: unknown, header: Options = {}): Options & 
   };
 }
 
-/** Errors: `BAD_REQUEST` when the two disagree. */
+/** Merges the options of the body and the header. Errors: `BAD_REQUEST` if they conflict. */
 export function joinOptions(body: Options, header: Options): Options {
   for (const name of Object.keys(body)) {
     if (!(name in header) || JSON.stringify(body[name]) === JSON.stringify(header[name])) continue;

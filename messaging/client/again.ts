@@ -1,9 +1,11 @@
-// A change that was worked out from an object as it was is worked out anew when somebody else has changed it meanwhile.
+// Retries a read-modify-write operation when another writer has changed the object in the meantime.
 import { hasCode } from '../../schemas/errors.ts';
 
 const ATTEMPTS = 5;
 
-/** `work` reads the object and writes it with the version it has read. Errors: `CONFLICT` when that never goes well. */
+/**
+ * `work` reads the object and writes it with the version that it read. Errors: `CONFLICT` if every attempt conflicts.
+ */
 export async function again<T>(work: () => Promise<T>): Promise<T> {
   for (let attempt = 1; ; attempt += 1) {
     try {

@@ -1,6 +1,5 @@
-// The client of a cluster's public door: the API's verbs as methods, over any Bus, from any process. It keeps
-// nothing but its open streams; every answer comes from the cluster. Used by the command line, the library
-// and the specs alike.
+// The client of a cluster's NATS API. It exposes the verbs as methods, over any Bus. It caches no objects: every result
+// comes from the cluster. The CLI, the library and the specs all use it.
 
 import type { AnyType, UntypedObject } from '../../schemas/any.ts';
 import { TroupeError } from '../../schemas/errors.ts';

@@ -6,7 +6,7 @@ import { BUILT_IN, type Kind, KindTable, SERVED_KINDS } from '../../schemas/kind
 import { ask, type Requester } from './request.ts';
 import { kindNamed } from './target.ts';
 
-/** A kind that was discovered is used for this long without asking again. */
+/** How long discovered kinds are cached. */
 const CACHE_MS = 5_000;
 
 export class Discovery {
@@ -18,7 +18,7 @@ export class Discovery {
     this.#requester = requester;
   }
 
-  /** Asks the cluster. It returns the same table for as long as the kinds do not change. */
+  /** Fetches the kinds from the cluster. Returns the same table instance as long as the kinds do not change. */
   async refresh(): Promise<KindTable> {
     const items = await this.#ask('');
     const text = JSON.stringify(items);
@@ -30,14 +30,14 @@ export class Discovery {
     return table;
   }
 
-  /** A table that satisfies `has` if any does. The cluster is not asked about built-in kinds. */
+  /** Returns a table that satisfies `has`, refreshing it if necessary. Built-in kinds need no request. */
   async tableWith(has: (table: KindTable) => unknown): Promise<KindTable> {
     if (has(BUILT_IN)) return BUILT_IN;
     const { table, at } = this.#known;
     return this.#requester.clock.monotonic() - at < CACHE_MS && has(table) ? table : this.refresh();
   }
 
-  /** The kind that a word such as `po` or `orders.example.dev` names. Errors: `UNSUPPORTED`. */
+  /** Resolves a name such as `po` or `orders.example.dev` to its kind. Errors: `UNSUPPORTED`. */
   async named(word: string): Promise<Kind> {
     return kindNamed(word, await this.tableWith((table) => table.find(word)));
   }

@@ -1,5 +1,5 @@
-// The public door as it is: every verb with its own options, each answer with its warnings, and changes after a
-// revision for as long as they are kept. A watch that lists again by itself is the Client's.
+// The low-level client of the NATS API: any verb with its options, replies with their warnings, and the retained
+// changes after a revision. Only the Client's watch relists automatically.
 
 import { hasCode } from '../../schemas/errors.ts';
 import { patchTypeOf } from '../../schemas/patch/patched.ts';
@@ -85,7 +85,7 @@ export class Door {
     const { clock, random, signal, requestTimeoutMs } = this.#requester;
     let { resourceVersion } = criteria;
     let failures = 0;
-    /** Since when no host answers. */
+    /** The start of the current run of failures. */
     let aloneSince: number | undefined;
     const isOver = () => signal.aborted || criteria.signal?.aborted === true;
     while (!isOver()) {

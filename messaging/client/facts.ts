@@ -1,5 +1,5 @@
-// Facts as they come in, as an async iterator. Listening starts with the call, not with the first `next`, so
-// that nothing announced in between is missed. What waits for the reader is bounded.
+// Live facts as an async iterator with a bounded buffer. It subscribes when it is created, not on the first `next`, so
+// that no fact in between is missed.
 import { TroupeError } from '../../schemas/errors.ts';
 import { BoundedQueue } from '../bounded-queue.ts';
 import { decode } from '../envelope.ts';
@@ -73,7 +73,7 @@ export class FactStream implements AsyncIterableIterator<Fact>, AsyncDisposable 
   }
 }
 
-/** Anybody may publish on these subjects; what is no fact is not passed on. */
+/** Any NATS client can publish on these subjects, so a message that is not a fact is dropped. */
 function factOf(message: Message): Fact | undefined {
   try {
     const fact = decode(message.data) as Partial<Fact> | undefined;

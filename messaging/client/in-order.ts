@@ -1,14 +1,15 @@
-// Numbered messages in their order: what comes twice is left out, what comes early waits for what is before it. Pure.
+// A reorder buffer for numbered messages. It drops duplicates, and holds an early message until its predecessors
+// arrive.
 export class InOrder<T> {
   readonly #early = new Map<number, T>();
   #taken = 0;
 
-  /** True while something is missing that should have come before what has. */
+  /** True while there is a gap before a message that has arrived. */
   get isMissing(): boolean {
     return this.#early.size > 0;
   }
 
-  /** What can be taken now that this has come; without a number it is the next. */
+  /** Adds a message and yields all that are now deliverable. A message without a number is the next in sequence. */
   *take(one: T, number = this.#taken + 1): Generator<T> {
     if (number <= this.#taken) return;
     this.#early.set(number, one);

@@ -1,4 +1,4 @@
-// The client of a cluster, for every process that holds a bus.
+// The cluster client, usable from any process that has a Bus.
 export { Client, clientOf, containerNamesOf } from './client.ts';
 export { CLIENT_LIMITS } from './limits.ts';
 export { describePod, PodRef } from './pod.ts';

@@ -1,4 +1,4 @@
-// A whole list, joined from its pages. If its snapshot expires between two pages, the list starts again.
+// Reads a complete list by joining its pages. If the snapshot expires between two pages, the list restarts.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { HEADER } from '../envelope.ts';
@@ -22,7 +22,10 @@ interface Pages<Page> {
 /** Each page is a JSON array as the Kubernetes API sends it, or decoded if the host did not send a batch. */
 export type ListBatches = Pages<Uint8Array | KubeObject[]>;
 
-/** With a `limit`, one page. Errors: `GONE` when a snapshot that the caller named has expired, or every attempt did. */
+/**
+ * With a `limit`, reads one page. Errors: `GONE` if the requested snapshot has expired, or if one expired in every
+ * attempt.
+ */
 export async function readList(
   requester: Requester,
   id: ActorId,

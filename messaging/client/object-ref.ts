@@ -1,4 +1,4 @@
-// A handle on one object: read, patch or delete it, or wait for a condition by a watch.
+// A handle on one object: read, patch or delete it, or watch it until a condition holds.
 import type { UntypedObject } from '../../schemas/any.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -13,7 +13,7 @@ import type { DeleteOptions, PatchOptions, UntilOptions, WatchEvent, WatchOption
 
 export type ObjectSource = Pick<Client, 'get' | 'patch' | 'delete' | 'watch' | 'clock'>;
 
-/** An object by its name. It need not exist. */
+/** A handle on a named object, which need not exist. */
 export class ObjectRef<T extends UntypedObject> {
   protected readonly id: ActorId;
   readonly #client: ObjectSource;
@@ -121,7 +121,7 @@ export class ObjectRef<T extends UntypedObject> {
     });
   }
 
-  /** The state of the object in one line, for the error of a timeout. */
+  /** Summarizes the object's state in one line, for a timeout error. */
   protected summary(object: T): string {
     const { conditions, ...fields } = object.status ?? {};
     const { deletionTimestamp, finalizers = [] } = object.metadata;

@@ -39,7 +39,7 @@ export class PodStreams {
     return this.open(verb, id, { ...asked.body, container }, asked.signal);
   }
 
-  /** The stream ends with the client, and when `signal` is aborted. */
+  /** The stream ends when the client is closed or `signal` is aborted. */
   async open(
     verb: StreamVerb,
     id: ActorId,

@@ -1,5 +1,4 @@
-// One pod as a user of the library holds it: wait until something is true of it, read it, delete it, read its
-// logs. Waiting is done by a watch, never by asking again and again.
+// A handle on one pod: wait for a condition, read it, delete it, or read its logs. Waiting uses a watch, not polling.
 
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { podKind } from '../../schemas/pod/kind.ts';
@@ -9,7 +8,7 @@ import type { Client } from './client.ts';
 import { ObjectRef } from './object-ref.ts';
 import type { LogOptions } from './types.ts';
 
-/** A pod by its name. It need not exist. */
+/** A handle on a named pod, which need not exist. */
 export class PodRef extends ObjectRef<Pod> {
   readonly #client: Client;
 
@@ -28,7 +27,7 @@ export class PodRef extends ObjectRef<Pod> {
   }
 }
 
-/** Phase and the reasons for which a pod waits, in one line. */
+/** Summarizes a pod's phase and the reasons why it is waiting, in one line. */
 export function describePod(pod: Pod): string {
   const status = pod.status ?? {};
   const parts: string[] = [`phase ${status.phase ?? 'Pending'}`];

@@ -1,12 +1,12 @@
-// Sends a request again while the first copy may still be answered, and takes the first reply. NATS keeps routing
-// requests to a stalled host while its connection seems open, and the next copy may reach another host.
+// Hedged requests: sends a request again while the first copy is still pending, and takes the first reply. NATS keeps
+// routing requests to a stalled host while its connection seems open, and the next copy may reach another host.
 import type { Clock, Timer } from '../ports.ts';
 import { CLIENT_LIMITS } from './limits.ts';
 
 export interface QuestionOptions {
   readonly clock: Clock;
   readonly timeoutMs: number;
-  /** The wait before the second copy. It grows with each copy. */
+  /** The delay before the second copy. It grows with each copy. */
   readonly againMs: number;
 }
 

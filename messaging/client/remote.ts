@@ -1,5 +1,5 @@
-// A command in a container, and a connection to a port of a pod, as a user of the library holds them. Reading is what
-// lets more come: at most a window (1 MiB) of each output waits here, and the other side waits with it.
+// Client handles for a command in a container and for a connection to a pod's port. Both are flow-controlled: at most
+// one window (1 MiB) of each output is buffered, and the sender pauses until it is read.
 import { TroupeError } from '../../schemas/errors.ts';
 import type { ByteStream } from '../stream/index.ts';
 import type { ExecOptions } from './types.ts';
@@ -93,7 +93,7 @@ export class RemoteConnection implements AsyncDisposable, AsyncIterable<Uint8Arr
   }
 }
 
-/** A stream that ended well without an exit code was left by this side. */
+/** A stream that ended without an error or an exit code was closed by this side. */
 function exitCodeOf(result: unknown): number {
   const code = (result as { exitCode?: unknown } | undefined)?.exitCode;
   if (typeof code === 'number') return code;

@@ -1,5 +1,5 @@
-// One request to the NATS API, sent again while that can help. A write is numbered (../session.ts) or has the caller's
-// own ID, so the cluster applies it once however often it arrives. A refused request is not sent again.
+// Sends one request to the NATS API, and retries it after transient errors. A write is numbered (../session.ts) or has
+// the caller's own ID, so the cluster applies it once however often it arrives. A rejected request is not retried.
 
 import type { UserInfo } from '../../schemas/access/user.ts';
 import { backOff } from '../../schemas/back-off.ts';
@@ -30,7 +30,7 @@ export interface Requester {
   readonly requestTimeoutMs: number;
   readonly pendingWriteMs?: number;
   readonly onRepeat: (reason: TroupeError) => void;
-  /** Told of whatever an answer warns of. */
+  /** Called for each warning in a reply. */
   readonly onWarning: (warning: string) => void;
   /** Aborted when the client is closed. */
   readonly signal: AbortSignal;
@@ -57,7 +57,7 @@ export interface ApiAnswer {
 
 const EMPTY = new Uint8Array(0);
 
-/** The headers of a request: its id, and the options that are set. */
+/** Builds the headers of a request, including its ID and any options. */
 export function requestHeaders(
   requester: Requester,
   options: object | undefined,
@@ -75,7 +75,10 @@ export function requestHeaders(
   return headers;
 }
 
-/** Errors: the cluster's refusal; `UNAVAILABLE` if it was not applied in time; `TIMEOUT` if the outcome is unknown. */
+/**
+ * Errors: the error that the cluster returns; `UNAVAILABLE` if the request was not applied in time; `TIMEOUT` if the
+ * outcome is unknown.
+ */
 export async function ask(requester: Requester, request: ApiRequest): Promise<ApiAnswer> {
   const { bus, subjects, session } = requester;
   const { verb, id, body } = request;
@@ -117,7 +120,7 @@ async function repeat(
   copies?: WriteCopies,
 ): Promise<ApiAnswer> {
   const { clock, random, session, requestTimeoutMs, signal } = requester;
-  // Events have no actor that could recognise a second copy, and their own revisions.
+  // Events have no actor that could detect a duplicate, and their revisions come from another bucket.
   const isEvent = id.plural === 'events';
   const isSentOnce = isEvent && copies !== undefined;
   const againMs = isRead(verb) ? CLIENT_LIMITS.readAgainMs : CLIENT_LIMITS.writeAgainMs;
@@ -144,7 +147,7 @@ async function repeat(
       if (copies?.isUnresolvable || wasApplied(error)) throw error;
       if (copies && staleStampRevision(error) !== undefined && clock.monotonic() < endsAt) continue;
       const mayPass = hasCode(error, 'UNAVAILABLE', 'TIMEOUT', 'TOO_MANY_REQUESTS');
-      // One with causes is no full queue but a refusal, such as a disruption budget's.
+      // An error with causes is a rejection, such as by a disruption budget, and not a full queue.
       if (!mayPass || error.details.causes !== undefined || (isSentOnce && error.code === 'TIMEOUT'))
         throw error;
       if (error.code !== 'TIMEOUT') told = error;
@@ -176,12 +179,12 @@ function answerIn(requester: Requester, message: Message, repeated: boolean): Ap
   return isBatch ? { ...answer, batch: data } : answer;
 }
 
-/** Says how long an answer is waited for, so that whoever cannot do it says so in time. */
+/** Adds the client's timeout, so that a host that cannot complete the request replies with an error in time. */
 function patient(headers: Headers, timeoutMs: number): Headers {
   return { ...headers, [HEADER.timeout]: String(Math.ceil(timeoutMs)) };
 }
 
-/** An attempt that was told why it may not be says more than a later one that heard nothing. */
+/** The final error. After a timeout it includes the last explicit error, which is more informative. */
 function givenUp(last: TroupeError, told: TroupeError | undefined): TroupeError {
   if (last.code !== 'TIMEOUT' || told === undefined) return last;
   return new TroupeError('TIMEOUT', `${last.message}; before that: ${told.message}`, { cause: told });
@@ -194,7 +197,10 @@ function warned({ onWarning }: Requester, { headers }: Message): string[] {
   return warnings;
 }
 
-/** Grows with each failure; drawn from the upper half, so that many clients do not come at once. */
+/**
+ * Exponential backoff with jitter: a random delay in the upper half of the range, so that clients do not retry
+ * together.
+ */
 export function pauseAfter(attempt: number, random: Random): number {
   const { firstPauseMs, longestPauseMs } = CLIENT_LIMITS;
   const fullMs = backOff(attempt, firstPauseMs, longestPauseMs);

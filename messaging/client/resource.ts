@@ -26,7 +26,10 @@ import type {
 } from './types.ts';
 
 export interface ResourceOptions {
-  /** The default namespace of every call. Without it, names are in `default`, and lists and watches cover all. */
+  /**
+   * The default namespace of every call. Without it, names resolve in `default`, and lists and watches cover all
+   * namespaces.
+   */
   readonly namespace?: string;
 }
 
@@ -159,7 +162,10 @@ export class Resource<T extends UntypedObject, Ref extends ObjectRef<AnyType> = 
   }
 }
 
-/** The client resolves the name on each request, and drops the namespace if the kind is cluster-scoped. */
+/**
+ * A placeholder for a kind that is not discovered yet. The client resolves the name on each request, and drops the
+ * namespace if the kind is cluster-scoped.
+ */
 function undiscovered(name: string): KindName {
   return { apiVersion: '', plural: name, singular: name, namespaced: true };
 }

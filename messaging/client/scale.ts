@@ -1,9 +1,9 @@
-// Asks how many pods something has and is to have, and says it.
+// Reads or sets the replica count of a workload through its scale subresource.
 import type { ActorId } from '../identity.ts';
 import { ask, type Requester } from './request.ts';
 import type { Scale, ScaleOptions } from './types.ts';
 
-/** Without `replicas` it only reads. Errors: `NOT_FOUND`, `INVALID`, `CONFLICT`. */
+/** Without `replicas`, only reads the scale. Errors: `NOT_FOUND`, `INVALID`, `CONFLICT`. */
 export async function scaleOf(
   requester: Requester,
   id: ActorId,

@@ -1,9 +1,9 @@
-// What the client makes of the objects, texts and filters that users hand to it. Pure.
+// Pure helpers that normalize the objects, manifests and filters that users pass to the client.
 import { parseManifests } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 
-/** The containers logs can come from, and the one meant when none is named. */
+/** Returns the names of all containers of a pod, and its default container. */
 export function containerNamesOf(pod: KubeObject): {
   readonly all: string[];
   readonly default: string | undefined;
@@ -31,7 +31,9 @@ export function withNamespace(object: KubeObject, namespace: string): KubeObject
   return { ...object, metadata: { ...object.metadata, namespace } };
 }
 
-/** `pods.>` means the same as `pods`: the subjects of facts end in the fact anyway. */
+/**
+ * Removes a trailing `.>`. `pods.>` is equivalent to `pods`, because the subject of a fact always has further tokens.
+ */
 export function withoutTail(filter: string): string {
   return filter.length > 2 && filter.endsWith('.>') ? filter.slice(0, -2) : filter;
 }

@@ -1,7 +1,7 @@
-// Two reasons to stop as one signal.
+// Helpers for combining and racing abort signals.
 import { sharedEnding } from '../ending.ts';
 
-/** Aborted when either is; `release` lets go of both. */
+/** Returns a signal that is aborted when either input is. `release` removes the listeners from both. */
 export function anyOf(first: AbortSignal, second: AbortSignal | undefined) {
   if (!second) return { signal: first, release: () => {} };
   const both = sharedEnding();

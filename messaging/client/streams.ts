@@ -1,12 +1,12 @@
-// Opens the streams of the public door: logs, exec, attach, portforward. An opening that certainly reached nobody is
-// made again while that can help; one that may have been heard is not, since a command must not run twice.
+// Opens the streams of the NATS API: logs, exec, attach and portforward. A request is retried only if it certainly was
+// not delivered, because a command must not run twice.
 import { hasCode } from '../../schemas/errors.ts';
 import { encode } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
 import { type ByteStream, openStream, STREAM_CHANNELS, type StreamVerb } from '../stream/index.ts';
 import { pauseAfter, type Requester, requestHeaders } from './request.ts';
 
-/** Errors: what the cluster refuses with; `UNAVAILABLE` when no host answers, `TIMEOUT` when no node does. */
+/** Errors: the error that the cluster returns; `UNAVAILABLE` if no host responds, `TIMEOUT` if the node does not. */
 export async function openVerb(
   requester: Requester,
   verb: StreamVerb,

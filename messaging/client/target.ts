@@ -1,4 +1,4 @@
-// From the words a user has for an object (`pod`, `default/web`) to its identity.
+// Resolves the kind and name that a user gives (`pod`, `default/web`) to an object's identity.
 
 import { TroupeError } from '../../schemas/errors.ts';
 import { groupOf } from '../../schemas/kind.ts';
@@ -9,7 +9,7 @@ import type { ActorId } from '../identity.ts';
 
 export const DEFAULT_NAMESPACE = 'default';
 
-/** What a handle needs to know about a kind. */
+/** The properties of a kind that a handle needs. */
 export type KindName = Pick<Kind, 'apiVersion' | 'plural' | 'resource' | 'singular' | 'namespaced'>;
 
 /** The unambiguous name of a kind: `pods`, `orders.example.dev`. */
@@ -17,14 +17,14 @@ export function wordOf(kind: KindName): string {
   return kind.resource ? `${kind.resource}.${groupOf(kind)}` : kind.plural;
 }
 
-/** The kind meant by `po`, `pod`, `pods` or `Pod`. Errors: `UNSUPPORTED`. */
+/** Resolves a name such as `po`, `pod`, `pods` or `Pod` to its kind. Errors: `UNSUPPORTED`. */
 export function kindNamed(word: string, kinds = BUILT_IN): Kind {
   const kind = kinds.find(word);
   if (!kind) throw new TroupeError('UNSUPPORTED', `the server doesn't have a resource type "${word}"`);
   return kind;
 }
 
-/** The identity of `default/web` or `web`; kinds without namespaces take the name alone. */
+/** Parses `default/web` or `web` into an identity. Cluster-scoped kinds use only the name. */
 export function targetOf(kind: KindName, name: string): ActorId {
   const slash = name.indexOf('/');
   const namespace = slash < 0 ? DEFAULT_NAMESPACE : name.slice(0, slash);
@@ -33,13 +33,14 @@ export function targetOf(kind: KindName, name: string): ActorId {
   return { plural: kind.plural, namespace: kind.namespaced ? namespace : '', name: own };
 }
 
-/** All of a kind, or of a namespace. */
+/** The identity of a collection, in one namespace or in all of them. */
 export function collectionOf(kind: Kind, namespace = ''): ActorId {
   return { plural: kind.plural, namespace: kind.namespaced ? namespace : '', name: '' };
 }
 
 /**
- * The identity an object gives itself. Errors: `UNSUPPORTED` for a kind nobody knows, `BAD_REQUEST` for none.
+ * Reads the kind and identity from an object. Errors: `UNSUPPORTED` for an unknown kind, `BAD_REQUEST` for a missing
+ * one.
  */
 export function addressOf(
   object: KubeObject,

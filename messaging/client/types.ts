@@ -1,4 +1,4 @@
-// What the client takes and gives: options of its verbs, the events of a watch, facts. Shapes only.
+// The client's types: the options and results of its verbs, watch events and facts.
 export type { Fact } from '../fact.ts';
 export type { ChangeCause, FieldChange, ObjectChange, ObjectHistory, PointInTime } from '../history.ts';
 
@@ -104,7 +104,7 @@ export interface ListOptions {
   readonly fieldSelector?: string;
 }
 
-/** Which snapshot a list shows, and how much of it. */
+/** Selects the snapshot and the page of a list. */
 export interface PageOptions {
   /** The objects as they were at this revision or time, within the retention window. */
   readonly asOf?: PointInTime;

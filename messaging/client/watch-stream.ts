@@ -1,5 +1,5 @@
-// One watch as one host answers it: its events in their order, each once, until it ends. Whoever goes on over lost
-// hosts opens the next one.
+// A single watch stream from one host. It yields each event once and in order. The caller opens a new stream when the
+// host is lost.
 import { TroupeError } from '../../schemas/errors.ts';
 import { decode, HEADER } from '../envelope.ts';
 import type { ActorId } from '../identity.ts';
@@ -21,13 +21,13 @@ export interface WatchCriteria {
 export interface WatchBatch {
   readonly type: 'BATCH';
   readonly lines: Uint8Array;
-  /** Of the last event. */
+  /** The resource version of the last event. */
   readonly resourceVersion: string;
 }
 
 const EMPTY = new Uint8Array(0);
 
-/** Errors: why the watch ended; `GONE` when the revision is no longer kept. */
+/** Errors: the error that ended the watch; `GONE` if the revision is no longer retained. */
 export function watchStream(
   requester: Requester,
   id: ActorId,
@@ -37,7 +37,7 @@ export function watchStream(
 }
 
 // COMPAT(0.1.0): also accepts single events from hosts that do not batch.
-/** Like {@link watchStream}, but in batches. Bookmarks, and all events of an older host, come one by one. */
+/** Like {@link watchStream}, but in batches. Bookmarks, and all events from an older host, arrive individually. */
 export function batchStream(
   requester: Requester,
   id: ActorId,
@@ -60,13 +60,14 @@ async function* decodedStream<T>(
   const { labelSelector, fieldSelector, resourceVersion } = criteria;
   const options = { labelSelector, fieldSelector, resourceVersion };
   const either = anyOf(signal, criteria.signal);
-  // What is there comes at once. Where somebody listens to all subjects, NATS does not tell that no host does.
+  // Initial events arrive immediately, so time out without them. NATS does not report "no responders" when another
+  // client subscribes to all subjects.
   const silent = new AbortController();
   const answered = clock.after(CLIENT_LIMITS.attemptMs, () => silent.abort());
   if (resourceVersion !== undefined) answered.cancel();
   const any = anyOf(either.signal, silent.signal);
   const order = new InOrder<Message>();
-  // What was lost is told again by a watch that is opened anew.
+  // After a gap, the stream ends so that the caller reopens the watch and receives the lost events.
   let missing: Timer | undefined;
   let answerer: string | undefined;
   try {

@@ -1,6 +1,6 @@
-// A watch that goes on: when the stream breaks, falls silent or its host stops, it is opened anew after the
-// last revision seen. Only when that is no longer kept is everything read again; then what has vanished
-// meanwhile is yielded as DELETED and what was seen before is not ADDED twice. Never polls.
+// A watch that resumes automatically. When the stream breaks, goes idle or loses its host, it is reopened after the
+// last revision seen. It relists only if that revision is no longer retained. It then yields DELETED for objects that
+// have disappeared, and does not yield ADDED twice for known ones. It never polls.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ActorId } from '../identity.ts';
@@ -19,9 +19,9 @@ class Watch {
   /** Objects seen and not deleted, by namespace and name. */
   readonly #known = new Map<string, KubeObject>();
   #after: string | undefined;
-  /** While everything is read again: the names met so far. */
+  /** During a relist: the names received so far. */
   #met: Set<string> | undefined;
-  /** Until the end of what is there was heard. */
+  /** True until the bookmark that ends the initial events arrives. */
   #isBeginning = false;
   /** Streams that broke partway through the existing objects. */
   #brokenBeginnings = 0;
@@ -91,7 +91,8 @@ class Watch {
     const name = nameOf(object);
     if (type === 'BOOKMARK') {
       const isEnd = object.metadata.annotations?.[INITIAL_END] === 'true';
-      // Hosts send the end of what is there before any other bookmark: it was lost, and what came before it may be.
+      // Hosts send the bookmark that ends the initial events before any other. It was lost, and initial events may be
+      // too.
       if (this.#isBeginning && !isEnd)
         throw new TroupeError('TIMEOUT', 'the initial events of the watch were lost');
       this.#isBeginning = false;
@@ -100,8 +101,7 @@ class Watch {
       yield event;
       return;
     }
-    // While everything is read, revisions come in no order: only the bookmark at its end tells where to
-    // resume.
+    // Initial events are not in revision order, so only the bookmark that ends them gives a revision to resume from.
     if (this.#after !== undefined) this.#after = object.metadata.resourceVersion ?? this.#after;
     if (type === 'DELETED') {
       if (this.#known.delete(name) || this.#met === undefined) yield event;
@@ -132,8 +132,8 @@ class Watch {
 }
 
 /**
- * Yields what is there, a BOOKMARK, then every change, until `signal` is aborted. Throws what cannot be
- * mended.
+ * Yields the existing objects, a BOOKMARK, and then every change, until `signal` is aborted. Throws only unrecoverable
+ * errors.
  */
 export function watchObjects(
   requester: Requester,

@@ -1,5 +1,6 @@
-// Accounts for the copies of one write. A reply describes only its own copy, unless the actor has stored the outcome.
-// So a refusal reaches the caller only if it is final, or if every other copy is known not to have been applied.
+// Tracks the copies of one write that retries and hedging send. A reply describes only its own copy, unless the actor
+// has stored the outcome. So a rejection reaches the caller only if it is final, or if every other copy is known not to
+// have been applied.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { answerOf, asTroupeError, HEADER } from '../envelope.ts';
 import {
@@ -22,7 +23,7 @@ export class WriteCopies {
   /** The caller gave the write its ID, so even a first copy has its outcome stored. */
   private readonly hasKey: boolean;
   private since: number;
-  /** Copies that have been applied, or may yet be. */
+  /** The number of copies that have been applied, or may still be. */
   private open = 0;
 
   constructor(session: Session, ticket: Ticket, hasKey: boolean) {
@@ -32,7 +33,7 @@ export class WriteCopies {
     this.since = session.revision;
   }
 
-  /** Sends one copy. Resolves to its reply if that holds for the whole request, and rejects otherwise. */
+  /** Sends one copy. Resolves to its reply if that is valid for the whole request, and rejects otherwise. */
   async send(
     bus: Bus,
     subject: string,
@@ -61,7 +62,7 @@ export class WriteCopies {
     throw new TroupeError('TIMEOUT', `${subject}: a copy of the request has not been answered`);
   }
 
-  /** The error for the caller. */
+  /** Returns the error to report to the caller. */
   conclude(error: unknown): unknown {
     if (!(error instanceof TroupeError)) return error;
     if (isFinal(error)) return withoutFinal(error);

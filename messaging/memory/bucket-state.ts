@@ -1,10 +1,10 @@
-// What a bucket holds: entries by key and by revision, bounded by history and age. Synchronous and free of faults;
-// `bucket.ts` is how a client reaches it.
+// The contents of an in-memory bucket: entries by key and by revision, bounded by history and age. It is synchronous
+// and injects no faults. Clients access it through `bucket.ts`.
 import { type BucketSettings, canTrim, NEVER, staleRevision } from '../buckets.ts';
 import type { BucketUsage, Entry } from '../ports.ts';
 import { covers, SubjectTree } from './subject-tree.ts';
 
-/** A live watch: told of each new entry, and of the bucket's end. */
+/** A live watch. It is notified of each new entry, and when the bucket is closed. */
 export interface Observer {
   onEntry(entry: Entry): void;
   onGone(): void;
@@ -14,13 +14,13 @@ export class BucketState {
   readonly name: string;
   readonly settings: BucketSettings;
   readonly createdAt: number;
-  /** False once destroyed, or lost with the server's memory. */
+  /** False after the bucket is destroyed, or lost in a server restart. */
   open = true;
   lastRevision = 0;
   readonly observers = new SubjectTree<Observer>();
   readonly #everyObserver = new Set<Observer>();
   readonly #byKey = new Map<string, Entry[]>();
-  /** In order of revision, since a map keeps the order of insertion. */
+  /** In revision order, because a Map keeps insertion order. */
   readonly #byRevision = new Map<number, Entry>();
 
   constructor(name: string, settings: BucketSettings, createdAt: number) {
@@ -45,7 +45,7 @@ export class BucketState {
     return this.#byKey.get(key) ?? [];
   }
 
-  /** The oldest revision kept; one more than the newest when nothing is kept. */
+  /** The oldest retained revision, or the last revision plus one if the bucket is empty. */
   firstRevision(nowMs: number): number {
     this.#expire(nowMs);
     for (const revision of this.#byRevision.keys()) return revision;
@@ -104,7 +104,7 @@ export class BucketState {
     return { ...counts, sizeBytes, firstRevision, freeBytes: undefined, canErase: true };
   }
 
-  /** The newest entry of each key, deletions left out, in order of revision. */
+  /** The newest entry of each key, without deletions, in revision order. */
   snapshot(filter: string, nowMs: number): Entry[] {
     this.#expire(nowMs);
     const found: Entry[] = [];
@@ -115,7 +115,7 @@ export class BucketState {
     return found.sort((a, b) => a.revision - b.revision);
   }
 
-  /** All kept entries from a revision on. */
+  /** All retained entries starting at a revision. */
   since(revision: number, filter: string, nowMs: number): Entry[] {
     this.#expire(nowMs);
     const found: Entry[] = [];
@@ -126,7 +126,7 @@ export class BucketState {
     return found;
   }
 
-  /** Returns the way back to what is stored now, with its revisions. Nobody who watches is told of that. */
+  /** Returns a function that rolls the bucket back to its current entries and revisions, without notifying watches. */
   mark(): () => void {
     const { lastRevision } = this;
     const entries = [...this.#byRevision.values()];
@@ -168,7 +168,7 @@ export class BucketState {
   }
 }
 
-/** Forgets the buckets that a restarted server forgets. */
+/** Drops the buckets with memory storage, as a server restart does. */
 export function dropVolatile(buckets: Map<string, BucketState>): void {
   for (const [name, bucket] of buckets) {
     if (bucket.settings.storage !== 'memory') continue;

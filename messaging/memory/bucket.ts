@@ -1,5 +1,4 @@
-// The Bucket port over a memory network, as one client has it: what may go wrong on the way to the state goes wrong
-// here, as the faults of the network say.
+// The Bucket port of one client of a memory network. It injects the network's faults into reads and writes.
 import { TroupeError } from '../../schemas/errors.ts';
 import { type BucketSettings, checkMarker } from '../buckets.ts';
 import { checkFilter, checkKey, checkSize } from '../checks.ts';
@@ -109,7 +108,7 @@ export class MemoryBucket implements Bucket {
     checkSize(value, { 'Nats-Expected-Last-Subject-Sequence': '0' }, maxPayloadBytes, key);
   }
 
-  /** A file bucket that is gone stays gone; one that lived in memory is made again. */
+  /** A missing file bucket is an error. A missing memory bucket is re-created. */
   #state(): BucketState {
     const state = this.#network.buckets.get(this.name);
     if (state) return state;
@@ -196,7 +195,7 @@ export class MemoryBucket implements Bucket {
     if (fate === 'loseRequest') return;
     const delayMs = typeof fate === 'object' ? fate.delayMs : 0;
     const replyDelayMs = typeof fate === 'object' ? (fate.replyDelayMs ?? 0) : Number.POSITIVE_INFINITY;
-    // The request is on its way: it arrives even when its sender is gone by then.
+    // The request is in flight, so it arrives even if its sender has crashed by then.
     network.clock.after(delayMs, () => {
       const outcome = attempt(store);
       if (replyDelayMs > network.writeTimeoutMs) return;

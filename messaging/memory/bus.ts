@@ -1,4 +1,4 @@
-// The Bus port over a memory network, as one client has it.
+// The Bus port of one client of a memory network.
 import { TroupeError } from '../../schemas/errors.ts';
 import { answers } from '../answers.ts';
 import { checkPattern, checkSubject } from '../checks.ts';
@@ -25,9 +25,9 @@ export class MemoryBus implements Bus {
   readonly #client: Client;
   readonly #clock: Clock;
   readonly #statusListeners = new Set<(status: BusStatus) => void>();
-  /** How to stop each subscription. */
+  /** An unsubscribe function for each open subscription. */
   readonly #open = new Set<() => void>();
-  /** How to fail each request under way. */
+  /** A reject function for each request in flight. */
   readonly #waiting = new Set<(error: TroupeError) => void>();
   readonly #inbox: string;
   #inboxes = 0;
@@ -196,7 +196,7 @@ export class MemoryBus implements Bus {
     for (const listener of [...this.#statusListeners]) listener(status);
   }
 
-  /** The process crashed: forget everything and tell nobody. */
+  /** Drops all state after a simulated crash, without notifying listeners. */
   #vanish(): void {
     for (const stop of [...this.#open]) stop();
     this.#waiting.clear();

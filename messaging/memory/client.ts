@@ -1,11 +1,11 @@
-// One process as the memory network sees it: a name, and whether it lives and is connected.
+// One process on a memory network: its name, and whether it is alive and connected.
 import type { Clock } from '../ports.ts';
 
 export class Client {
   readonly name: string;
   alive = true;
   connected = true;
-  /** Told of each change of the connection. */
+  /** Called whenever the client connects or disconnects. */
   readonly listeners = new Set<(connected: boolean) => void>();
 
   constructor(name: string) {
@@ -13,7 +13,7 @@ export class Client {
   }
 }
 
-/** The clock for what a client waits for: once the client has crashed, nothing of it runs any more. */
+/** Wraps a clock so that the client's timers no longer fire after it has crashed. */
 export function clockOf(client: Client, clock: Clock): Clock {
   return {
     now: () => clock.now(),

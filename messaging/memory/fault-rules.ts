@@ -43,7 +43,7 @@ export function outageRule(hit?: Hit): NetworkFaults {
   };
 }
 
-/** The store refuses the writes of one host. */
+/** Drops the store writes of one host. */
 export function fullStoreRule(host: string, hit?: Hit): NetworkFaults {
   return { onWrite: (client) => (client === host ? counted(hit, `writes of ${host}`, 'loseRequest') : 'ok') };
 }

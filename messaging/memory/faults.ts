@@ -1,8 +1,10 @@
-// Where a simulation reaches into the memory network: one question before each delivery, write, read and watched
-// entry. No answer, or no hook, means that all goes well.
+// The fault injection hooks of the memory network. A hook is called before each delivery, write, read and watched
+// entry. If the hook is absent or returns nothing, the operation succeeds.
 import type { Message } from '../ports.ts';
 
-/** What becomes of one delivery. `copies` arrive `delayMs` apart, the first after `firstDelayMs` (default: at once). */
+/**
+ * The fault for one delivery. `copies` arrive `delayMs` apart, the first after `firstDelayMs` (default: immediately).
+ */
 export type MessageFate =
   | 'deliver'
   | 'drop'
@@ -10,28 +12,28 @@ export type MessageFate =
   | { copies: number; delayMs: number; firstDelayMs?: number };
 
 /**
- * What becomes of one write. `loseRequest`: never stored; `loseReply`: stored, but the writer is never told. Both
- * look the same to the writer: UNSURE after {@link MemoryNetworkOptions.writeTimeoutMs}. `delayMs` passes before the
- * write is stored, `replyDelayMs` before its writer hears; a write that is late enough is stored after its writer
- * has given up.
+ * The fault for one write. `loseRequest`: it is never stored. `loseReply`: it is stored, but not acknowledged. In both
+ * cases the writer gets UNSURE after {@link MemoryNetworkOptions.writeTimeoutMs}. `delayMs` delays storing the write,
+ * and `replyDelayMs` delays its acknowledgement. With a long enough delay, a write is stored after its writer has timed
+ * out.
  */
 export type WriteFate = 'ok' | 'loseRequest' | 'loseReply' | { delayMs: number; replyDelayMs?: number };
 
 /**
- * What becomes of one read. `lose`: TIMEOUT. `before`: a leader answers that has been deposed and has not heard of it
- * yet, so that the newest value of a key is missing; a read that needs a quorum fails with UNAVAILABLE.
+ * The fault for one read. `lose`: TIMEOUT. `before`: a deposed leader that is unaware of it responds, so the newest
+ * value of a key is missing, and a read that needs a quorum fails with UNAVAILABLE.
  */
 export type ReadFate = 'ok' | 'lose' | 'before' | { delayMs: number };
 
-/** What becomes of one watched entry. `break`: the server's side of the watch is gone and must be set up anew. */
+/** The fault for one watched entry. `break`: the server loses the watch, which must be re-created. */
 export type WatchFate = 'ok' | 'break' | { delayMs: number };
 
 export interface NetworkFaults {
-  /** `from` and `to` are names of clients; replies come here too, with a subject that begins with `_INBOX.`. */
+  /** `from` and `to` are client names. Also called for replies, whose subject starts with `_INBOX.`. */
   onMessage?(from: string, to: string, subject: string, message?: Message): MessageFate;
   onWrite?(client: string, bucket: string, key: string): WriteFate;
   onRead?(client: string, bucket: string, key: string): ReadFate;
   onWatch?(client: string, bucket: string, key: string): WatchFate;
-  /** False: the client has no connection. Call {@link MemoryNetwork.refresh} after the answer has changed. */
+  /** Returns false to disconnect the client. Call {@link MemoryNetwork.refresh} after the result changes. */
   connected?(client: string): boolean;
 }

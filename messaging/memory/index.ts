@@ -1,4 +1,4 @@
-// The simulated world's half of the ports: everything in memory, repeatable, and breakable on purpose.
+// The simulated adapters of the ports: in memory, deterministic, and with fault injection.
 export * from './faults.ts';
 export { ManualClock } from './manual-clock.ts';
 export {

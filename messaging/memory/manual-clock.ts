@@ -1,6 +1,5 @@
-// A clock for specs that stands still until it is told to move. Timers due at the same instant run in the order in
-// which they were made, and all promises that can go on do so between two timers, so that a spec always sees the
-// same order of things.
+// A fake clock for specs that advances only on request. Timers that are due at the same instant run in creation order,
+// and pending promise callbacks run between two timers, so the order of events is deterministic.
 import { Heap } from '../heap.ts';
 import type { Clock, Timer } from '../ports.ts';
 import { settled } from '../system/settled.ts';
@@ -27,7 +26,7 @@ export class ManualClock implements Clock {
   }
 
   now(): number {
-    // Timers can end between two milliseconds, but messages and records need whole ones.
+    // Timers can fire at fractional milliseconds, but messages and records need integers.
     return Math.floor(this.#startMs + this.#elapsedMs);
   }
 
@@ -60,18 +59,18 @@ export class ManualClock implements Clock {
     });
   }
 
-  /** Timers that are armed. */
+  /** The number of pending timers. */
   get armed(): number {
     return this.#live;
   }
 
-  /** Milliseconds until the next timer, or undefined when none is armed. */
+  /** Milliseconds until the next timer, or undefined if none is pending. */
   get untilNextMs(): number | undefined {
     const next = this.#peek();
     return next && next.at - this.#elapsedMs;
   }
 
-  /** Moves time on, running every timer that falls due, those made on the way included. */
+  /** Advances time and runs every timer that becomes due, including timers created along the way. */
   async advance(ms: number): Promise<void> {
     this.#movers += 1;
     try {
@@ -87,7 +86,7 @@ export class ManualClock implements Clock {
     }
   }
 
-  /** Moves from timer to timer until the promise settles. Fails when it has not after `withinMs` of this clock. */
+  /** Runs timers until the promise settles. Fails if it has not settled after `withinMs` of this clock's time. */
   async until<T>(promise: Promise<T>, withinMs: number = 600_000): Promise<T> {
     let open = true;
     const close = () => {

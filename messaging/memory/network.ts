@@ -1,9 +1,9 @@
-// A bus and a store in memory, shared by several clients that each behave as a process of its own: what passes
-// between them is copied, comes later, and can be lost, doubled, delayed or cut by a simulation. As strict as NATS:
-// the same conformance specs run over both.
+// An in-memory bus and store, shared by several clients that each behave like a separate process. Messages between them
+// are copied and delivered asynchronously, and a simulation can drop, duplicate or delay them, or disconnect a client.
+// It is as strict as NATS: both pass the same conformance specs.
 //
-// Deliveries wait in one queue that a microtask empties, in order, so that the same program always runs the same
-// way. A delivery never runs inside the call that caused it.
+// Deliveries wait in one queue that a microtask drains in order, so a program always runs the same way. A delivery
+// never runs inside the call that caused it.
 import { OWN_MAX_PAYLOAD_BYTES, replyOf } from '../checks.ts';
 import type { Bus, Clock, Headers, Message, Random, Store, Trace } from '../ports.ts';
 import { type BucketState, dropVolatile } from './bucket-state.ts';
@@ -30,15 +30,15 @@ export interface MemoryNetworkOptions {
   readonly deliveriesPerTurn?: number;
 }
 
-/** A party interested in a subject. */
+/** A subscription or reply inbox. */
 export interface Interest {
   readonly client: Client;
   readonly queue: string | undefined;
   readonly onMessage: (message: Message) => void;
   open: boolean;
-  /** Messages that the network has taken for it and not handed over. */
+  /** The number of messages accepted for it but not yet delivered. */
   onTheWay: number;
-  /** Called when none is left. */
+  /** Called when no more messages are in flight. */
   onPassed?: () => void;
 }
 
@@ -163,7 +163,7 @@ export class MemoryNetwork {
     let receivers = 0;
     let groups: Map<string, Interest[]> | undefined;
     const hand = (to: Interest) => {
-      // Everybody gets bytes of their own.
+      // Each receiver gets its own copy of the payload.
       const bytes = pooledCopy(data);
       receivers += 1;
       this.#dispatch(from, to, new MemoryMessage(this, to.client, subject, bytes, headers, reply));
@@ -236,7 +236,7 @@ export class MemoryNetwork {
     this.clock.after(0, () => this.#deliver());
   }
 
-  /** Hands over what waits now; what this causes comes in a later microtask. */
+  /** Delivers the messages that are queued now. Messages that they cause are delivered in a later microtask. */
   #deliver(): void {
     const round = this.#queue;
     this.#queue = [];
@@ -279,7 +279,7 @@ function pooledCopy(data: Uint8Array): Uint8Array {
   return copy;
 }
 
-/** A message on its way to one receiver. */
+/** A message in flight to one receiver. */
 export class MemoryMessage implements Message {
   readonly subject: string;
   readonly data: Uint8Array;
@@ -327,12 +327,12 @@ export function memoryNetwork(options: MemoryNetworkOptions): MemoryNetwork {
   return new MemoryNetwork(options);
 }
 
-/** A bus of its own, for a spec that needs no more. */
+/** Creates a bus on a private network, for specs with a single client. */
 export function createMemoryBus(options: MemoryNetworkOptions): Bus {
   return memoryNetwork(options).bus('only');
 }
 
-/** A store of its own, for a spec that needs no more. */
+/** Creates a store on a private network, for specs with a single client. */
 export function createMemoryStore(options: MemoryNetworkOptions): Store {
   return memoryNetwork(options).store('only');
 }

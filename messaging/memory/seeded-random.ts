@@ -1,5 +1,5 @@
-// Chance that can be repeated: the generator sfc32, seeded from a text or a number. A fork depends on the seed and
-// the fork's name alone, so that drawing once more in one place shifts nothing elsewhere. Not for secrets.
+// A deterministic random generator (sfc32), seeded from a string or a number. A fork depends only on the seed and the
+// fork's name, so an extra draw in one place does not affect any other. Not for secrets.
 import type { Random } from '../ports.ts';
 
 const LETTERS = 'abcdefghijklmnopqrstuvwxyz0123456789';
@@ -65,7 +65,7 @@ class SeededRandom implements Random {
   }
 }
 
-/** A 32-bit digest of a text that starts from `basis` (murmur's finisher over FNV). */
+/** A 32-bit hash of a string: FNV starting from `basis`, followed by MurmurHash's finalizer. */
 function mix(text: string, basis: number): number {
   let hash = basis;
   for (let index = 0; index < text.length; index += 1) {

@@ -1,4 +1,4 @@
-// Checks what is about to be sent and takes a copy of its headers, as they would look after the wire.
+// Validates an outgoing message, and returns a copy of its headers as a NATS receiver would see them.
 import { checkHeaders, checkSize } from '../checks.ts';
 import type { Headers } from '../ports.ts';
 

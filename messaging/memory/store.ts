@@ -1,4 +1,4 @@
-// The Store port over a memory network, as one client has it.
+// The Store port of one client of a memory network.
 
 import { TroupeError } from '../../schemas/errors.ts';
 import { type BucketSettings, checkOptions, checkSettings, missingBucket, settingsOf } from '../buckets.ts';
@@ -73,7 +73,7 @@ export class MemoryStore implements Store {
   }
 }
 
-/** The bucket's state, made when missing. */
+/** Returns the bucket's state, and creates it if it is missing. */
 export function openState(network: MemoryNetwork, name: string, settings: BucketSettings): BucketState {
   let state = network.buckets.get(name);
   if (!state) {

@@ -1,5 +1,5 @@
-// Finds what is interested in a subject: patterns with `*` and a trailing `>` live in a tree of tokens, and the
-// answer for a subject is remembered until the next change. It knows nothing of messages.
+// Matches subjects against patterns with `*` and a trailing `>`. The patterns are stored in a tree of tokens, and the
+// result for a subject is cached until the tree changes.
 
 interface Branch<T> {
   readonly children: Map<string, Branch<T>>;
@@ -9,7 +9,7 @@ interface Branch<T> {
   readonly rest: Set<T>;
 }
 
-/** Answers remembered; beyond it all are forgotten, since subjects of replies come only once. */
+/** The size limit of the cache, which is cleared when it is full. Reply subjects occur only once and would fill it. */
 const MAX_REMEMBERED = 20_000;
 
 const NONE: readonly never[] = [];
@@ -23,7 +23,7 @@ export class SubjectTree<T> {
     return this.#size;
   }
 
-  /** Adds a value; the answer removes it again and is harmless to call twice. */
+  /** Adds a value, and returns an idempotent function that removes it. */
   add(pattern: string, value: T): () => void {
     const tokens = pattern.split('.');
     const open = tokens.at(-1) === '>';
@@ -48,7 +48,7 @@ export class SubjectTree<T> {
     };
   }
 
-  /** Everything whose pattern matches, in the order of adding within one pattern. */
+  /** Returns the values whose pattern matches. Values with the same pattern are in insertion order. */
   match(subject: string): readonly T[] {
     const known = this.#remembered.get(subject);
     if (known) return known;
@@ -58,7 +58,7 @@ export class SubjectTree<T> {
     return found;
   }
 
-  /** The same without remembering, for subjects that come only once. */
+  /** Like `match` without caching, for subjects that occur only once. */
   matchOnce(subject: string): readonly T[] {
     const found: T[] = [];
     collect(this.#root, subject, 0, found);
@@ -66,7 +66,7 @@ export class SubjectTree<T> {
   }
 }
 
-/** True when `pattern` covers `subject`. */
+/** True if `pattern` matches `subject`. */
 export function covers(pattern: string, subject: string): boolean {
   if (pattern === '>' || pattern === subject) return true;
   const wanted = pattern.split('.');

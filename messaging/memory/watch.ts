@@ -1,6 +1,6 @@
-// One watch of a memory bucket. While all goes well the state hands each entry to a bounded queue; after an
-// overflow, a lost connection or a broken watch the queue is dropped and the watch resumes behind the last entry it
-// yielded, as the real one does: GONE when that place is no longer kept.
+// One watch of a memory bucket. Normally the bucket pushes each entry into a bounded queue. After an overflow, a lost
+// connection or an injected break, the queue is dropped and the watch resumes after the last entry that it yielded.
+// Like a NATS watch, it fails with GONE if that revision is no longer retained.
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Entry, WatchEvent, WatchOptions } from '../ports.ts';
 import type { BucketState, Observer } from './bucket-state.ts';
@@ -8,7 +8,7 @@ import { type Client, clockOf } from './client.ts';
 import type { WatchFate } from './faults.ts';
 import type { MemoryNetwork } from './network.ts';
 
-/** Entries that may wait for the reader. */
+/** The maximum number of unread entries. */
 const MAX_WAITING = 8_192;
 /** The largest batch of a NATS watch. A reader that lags further gets only what the bucket still has. */
 const PREFETCH = 512;
@@ -53,9 +53,9 @@ class Watch implements Observer {
   #unobserve: () => void = () => {};
   #queue: Entry[] = [];
   #next = 0;
-  /** The last revision that was yielded, or left out for good. */
+  /** The last revision that was yielded or permanently skipped. */
   #cursor = 0;
-  /** What the watch began with reaches this far; deletions up to it are left out. */
+  /** The bucket's revision when the watch started. Deletions up to it are skipped. */
   #startRevision = 0;
   /** True until `current` was yielded. */
   initial = true;
@@ -75,14 +75,14 @@ class Watch implements Observer {
     return this.#input.closing.aborted || (this.#input.options.signal?.aborted ?? false);
   }
 
-  /** Waits for the connection; false when the watch ended meanwhile. */
+  /** Waits for the connection. Returns false if the watch ended in the meantime. */
   async connected(): Promise<boolean> {
     const { network, client } = this.#input;
     while (!this.ended && !network.isConnected(client)) await this.#sleep();
     return !this.ended;
   }
 
-  /** Fills the queue with what there is; returns the revision that this reaches. */
+  /** Queues the existing entries, and returns the bucket's current revision. */
   start(): number {
     this.#state = this.#input.state();
     this.#startRevision = this.#state.lastRevision;
@@ -93,7 +93,7 @@ class Watch implements Observer {
     return this.#startRevision;
   }
 
-  /** True when {@link take} has something to do; with `wait` it waits for that. False when the watch ended. */
+  /** Returns false if the watch has ended. With `wait`, first waits until {@link take} has an entry. */
   async ready(wait: boolean): Promise<boolean> {
     const { network, client } = this.#input;
     for (;;) {
@@ -106,12 +106,12 @@ class Watch implements Observer {
     }
   }
 
-  /** Revision of the entry that comes next; infinite when none waits. */
+  /** The revision of the next entry, or infinity if the queue is empty. */
   get nextRevision(): number {
     return this.#queue[this.#next]?.revision ?? Number.POSITIVE_INFINITY;
   }
 
-  /** The next entry, or undefined when it was removed, or the watch broke here and resumes. */
+  /** The next entry, or undefined if it was removed or the watch broke here and will resume. */
   async take(): Promise<Entry | undefined> {
     const { network, client, name } = this.#input;
     const entry = this.#queue[this.#next]!;
@@ -138,7 +138,7 @@ class Watch implements Observer {
   }
 
   onEntry(entry: Entry): void {
-    // A consumer does not go back when the bucket does.
+    // A consumer does not rewind when the bucket is rolled back.
     if (this.#lost || entry.revision <= (this.#queue.at(-1)?.revision ?? this.#cursor)) return;
     if (this.#queue.length - this.#next >= MAX_WAITING) {
       this.#drop();

@@ -23,7 +23,7 @@ export async function fitToAccount(
   return undefined;
 }
 
-/** `max_bytes` reserves quota, so a stream takes only a share of what is free. */
+/** `max_bytes` reserves quota, so a stream takes only a share of the free quota. */
 function maxBytesFor(config: StreamConfig, account: AccountInfo | undefined): number {
   const [defaultBytes, share] = isTransient(config) ? [64 * MIB, 1 / 8] : [1_024 * MIB, 1 / 2];
   const tier = account?.tiers?.[`R${config.num_replicas}`] ?? account;

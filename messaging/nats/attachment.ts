@@ -1,9 +1,9 @@
-// One consumer's life within a watch: made, asked for batches as the reader reads, removed. It ends without a reason:
-// the watch attaches anew and looks for itself.
+// One ephemeral pull consumer of a watch. It is created, pulls batches as the reader consumes entries, and is deleted.
+// It ends without reporting a cause: the watch checks the stream and creates a new consumer.
 //
-// The server of the consumer may be behind the one that leads the stream, and 2.9 is known to stay so for ever. That it
-// has nothing more to send says nothing then, so the leader is asked for the newest entry before the watch is called
-// current, and now and then later on; a consumer whose server does not catch up is left for another one.
+// The consumer's server can lag behind the stream leader, and nats-server 2.9 can stay behind forever. So an idle
+// consumer does not prove that the watch is current. The leader is queried for the newest entry before the watch
+// reports `current`, and periodically afterwards. A consumer whose server does not catch up is replaced.
 
 import type { Msg, Subscription } from '@nats-io/transport-node';
 import { encode } from '../envelope.ts';
@@ -14,23 +14,23 @@ import type { StreamWatchInput } from './watch.ts';
 import { statusOf } from './wire.ts';
 
 const NANOS_PER_MS = 1_000_000;
-/** Entries asked for at a time, so that about BATCH_BYTES wait for the reader at most. */
+/** The number of entries per pull, chosen so that at most about BATCH_BYTES are buffered for the reader. */
 const FIRST_BATCH = 64;
 const LEAST_BATCH = 4;
 const MOST_BATCH = 512;
 const BATCH_BYTES = 8 * 1_048_576;
-/** What remains of the size of the largest entry with each that follows. */
+/** The factor by which the largest recent entry size decays with each new entry. */
 const FORGET = 0.98;
 const PULL_MS = 30_000;
-/** The server says that it lives so often while it has nothing to send. */
+/** The interval of the server's idle heartbeats. */
 const HEARTBEAT_MS = 500;
-/** Silence for so long means that the consumer is gone. */
+/** The consumer is considered lost after this long without a message or heartbeat. */
 const SILENCE_MS = 1_500;
-/** The server removes a consumer that nobody asks for so long. */
+/** The server deletes a consumer that receives no pull for this long. */
 const INACTIVE_MS = 15_000;
-/** While nothing comes, the leader of several servers is asked so often whether there is nothing. */
+/** In a cluster, how often an idle watch checks with the stream leader that it has missed nothing. */
 const AUDIT_MS = 5_000;
-/** A server that knows less than the leader for so long does not catch up. */
+/** A consumer that lags behind the leader for this long is replaced. */
 const BEHIND_MS = 3_000;
 
 const EMPTY = new Uint8Array(0);
@@ -48,21 +48,21 @@ export class Attachment {
   #denial: Error | undefined;
   #silence: Timer | undefined;
   #heardAt = 0;
-  /** Messages still to come of the batch asked for. */
+  /** The messages still outstanding from the current pull. */
   #asked = 0;
   #batch = FIRST_BATCH;
-  /** The consumer's own numbering, to see gaps. */
+  /** The last consumer sequence, used to detect gaps. */
   #delivered = 0;
-  /** The largest entry of late, which bounds the next batch. */
+  /** The size of the largest recent entry, which limits the next batch. */
   #largestBytes = BATCH_BYTES / FIRST_BATCH;
   #over = false;
   #isCurrent = true;
   #lastRevision = 0;
-  /** The newest revision that has come, now or before. */
+  /** The newest revision received by this or an earlier consumer. */
   #seen = 0;
   #isAsking = false;
   #askedAt = 0;
-  /** Since when the leader is known to have more than has come. */
+  /** When the leader was first found to have newer entries than were received. */
   #behindSince: number | undefined;
   #wake: (() => void) | undefined;
 
@@ -111,10 +111,10 @@ export class Attachment {
     this.#listen();
   }
 
-  /** The next event; undefined when the attachment is over. */
+  /** The next event, or undefined when the consumer has ended. */
   async next(): Promise<WatchEvent | undefined> {
     for (;;) {
-      // What waits is yielded even when the consumer is gone: it is in order and complete so far.
+      // Buffered events are yielded even after the consumer is lost, because they are in order and have no gaps.
       const event = this.#waiting.shift();
       if (this.#end.aborted) return undefined;
       if (event !== undefined) {
@@ -132,7 +132,7 @@ export class Attachment {
     }
   }
 
-  /** Ends it and removes the consumer, without waiting for that. */
+  /** Stops receiving and deletes the consumer, without waiting for the deletion. */
   close(): void {
     this.#finish();
     if (!this.#subscription) return;
@@ -224,7 +224,7 @@ export class Attachment {
     const deleted = kind === 'DEL' || kind === 'PURGE' || headers?.has('Nats-Marker-Reason') === true;
     return {
       key: message.subject.slice(this.#input.prefix.length),
-      // A copy: what arrived is a window into a larger buffer that would stay alive with it.
+      // Copied, because the payload is a view of a larger buffer that it would keep alive.
       value: new Uint8Array(deleted ? Buffer.from(headers!.get(MARKER_HEADER)) : message.data),
       revision,
       operation: deleted ? 'delete' : 'put',
@@ -236,7 +236,7 @@ export class Attachment {
     return this.#input.prefix + (this.#input.options.filter ?? '>');
   }
 
-  /** Said by the consumer's server: when it has sent all, and with each heartbeat from then on. */
+  /** Called when the consumer's server has sent all its entries, and on each idle heartbeat after that. */
   #nothingWaits(): void {
     if (this.#isAsking || this.#over) return;
     if (!this.#isCurrent && this.#seen >= this.#lastRevision) this.#reachCurrent();
@@ -245,7 +245,10 @@ export class Attachment {
     if (!this.#isCurrent || this.#behindSince !== undefined || isDue) void this.#askLeader();
   }
 
-  /** Its newest entry may be older than the bucket was said to be: others were removed, or are not watched. */
+  /**
+   * Compares with the leader's newest matching entry. That can be older than the bucket's last revision, because later
+   * entries were removed or do not match the filter.
+   */
   async #askLeader(): Promise<void> {
     const { api, link, stream } = this.#input;
     this.#isAsking = true;
@@ -261,7 +264,7 @@ export class Attachment {
       this.#behindSince ??= this.#askedAt;
       if (link.clock.monotonic() - this.#behindSince >= BEHIND_MS) this.#finish();
     } catch {
-      // Nobody leads for the moment.
+      // The stream has no leader at the moment.
     } finally {
       this.#isAsking = false;
     }
@@ -278,7 +281,7 @@ export class Attachment {
     this.#wake?.();
   }
 
-  /** Looks now and then whether the server still speaks; only while something is asked for. */
+  /** Periodically checks for missed heartbeats. Silence counts only while a pull is outstanding. */
   #listen(): void {
     const { clock } = this.#input.link;
     if (this.#over) return;

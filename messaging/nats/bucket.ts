@@ -35,7 +35,7 @@ export interface BucketInput {
   readonly canDelete: boolean;
   readonly writeTimeoutMs: number;
   readonly closing: AbortSignal;
-  /** Looks at the stream again; makes it anew when it lived in memory and was lost, else throws NOT_FOUND. */
+  /** Fetches the stream's info. If the stream is missing, re-creates a memory stream and otherwise throws NOT_FOUND. */
   readonly revive: () => Promise<StreamInfo>;
 }
 
@@ -153,7 +153,7 @@ export class NatsBucket implements Bucket {
     return watchStream({ link, api, name, stream, prefix: this.#prefix, options, closing, revive });
   }
 
-  /** The key has a revision although none was expected: that is fine when it is a deletion. */
+  /** Handles a key that exists although none was expected. The write proceeds if the newest entry is a deletion. */
   async #updateDeleted(key: string, value: Uint8Array): Promise<number> {
     const newest = await this.get(key).catch(notSent);
     if (newest?.operation === 'put') throw staleRevision(this.name, key, 0, newest.revision);
@@ -185,7 +185,7 @@ export class NatsBucket implements Bucket {
     } catch (why) {
       if (why !== 'nobody') throw unacknowledged(why, key, writeTimeoutMs);
     }
-    // No stream listens: it is without a leader, JetStream is away, or the bucket is.
+    // No responders: the stream has no leader, JetStream is unavailable, or the bucket is missing.
     const canResend = (why: unknown) =>
       why === 'nobody' || (hasCode(why, 'UNAVAILABLE') && !isStoreFull(why));
     try {
@@ -227,12 +227,12 @@ export class NatsBucket implements Bucket {
   }
 }
 
-/** To JetStream 0 is what {@link NEVER} is here. */
+/** JetStream uses an expected sequence of 0 for {@link NEVER}. */
 function expecting(revision: number): Headers {
   return { [EXPECTED]: String(revision === NEVER ? 0 : revision) };
 }
 
-/** A read that times out before the write is sent leaves no doubt about the write. */
+/** If a read times out before the write is sent, the write is certainly not stored. */
 function notSent(error: unknown): never {
   throw hasCode(error, 'TIMEOUT') ? new TroupeError('UNAVAILABLE', error.message, { cause: error }) : error;
 }

@@ -118,7 +118,7 @@ export class NatsBus implements Bus {
     });
     return {
       unsubscribe: () => subscription.unsubscribe(),
-      // A connection that is lost takes the subscription with it.
+      // Draining fails if the connection is lost, which also ends the subscription.
       drain: () => subscription.drain().catch(() => {}),
     };
   }
@@ -160,7 +160,7 @@ export class NatsBus implements Bus {
   }
 }
 
-/** Runs a receiver; what it throws must not reach the client, which would take it for a broken connection. */
+/** Calls a handler and logs its errors. The NATS client would treat a thrown error as a broken connection. */
 function deliver(link: Link, message: Msg, onMessage: (message: NatsMessage) => void): void {
   try {
     onMessage(new NatsMessage(link, message));

@@ -1,5 +1,5 @@
-// Tells NATS servers what accounts are from now on. They close the connections of users that are revoked by it, keep
-// it, and hand it on to those that are away for the moment.
+// Pushes updated account JWTs to the NATS servers. The servers disconnect revoked users, store the JWTs, and pass them
+// on to servers that are currently offline.
 import { TroupeError } from '../../schemas/errors.ts';
 import { askEach } from './every-server.ts';
 import type { Link } from './link.ts';
@@ -7,7 +7,7 @@ import { openLink } from './open-link.ts';
 import type { NatsOptions } from './options.ts';
 
 const UPDATE = '$SYS.REQ.CLAIMS.UPDATE';
-/** How long answers are waited for when not every server that is known of has answered. */
+/** How long to wait for replies if some known server has not responded. */
 const ANSWERS_MS = 2_000;
 
 interface Answer {
@@ -17,8 +17,8 @@ interface Answer {
 }
 
 /**
- * Needs a user of the servers' own account. Resolves to the names of the servers that have taken all of them.
- * Errors: those of connecting; `UNAVAILABLE` when no server takes one.
+ * Requires a system account user. Resolves to the names of the servers that accepted all the JWTs.
+ * Errors: connection errors; `UNAVAILABLE` if no server accepts one of the JWTs.
  */
 export async function spreadClaims(
   options: NatsOptions,

@@ -1,16 +1,16 @@
-// Whether the server at the other end is still among the others. One that has lost most of them answers every ping, but
-// nothing is stored through it and nobody beyond it hears us, while another may be where work goes on. Where each is
-// alone none is better: the pauses before one is left grow.
+// Detects that the connected NATS server has lost most of its peers. Such a server still answers pings, but it cannot
+// store writes or reach clients of other servers, so reconnecting to another may help. If every server is isolated,
+// none is better, so the delay before disconnecting grows each time.
 import type { Clock, Timer } from '../ports.ts';
 
-/** Servers that start, or lose each other for a moment, find together within so long. */
+/** Servers that are starting, or briefly lose contact, form a cluster again within this time. */
 const FIRST_MS = 2_000;
 const MOST_MS = 300_000;
 
 export class Company {
   readonly #clock: Clock;
   readonly #onAlone: () => void;
-  /** Servers that there were. */
+  /** The largest number of servers seen so far. */
   #most = 0;
   #pauseMs = FIRST_MS;
   #timer: Timer | undefined;
@@ -20,7 +20,7 @@ export class Company {
     this.#onAlone = onAlone;
   }
 
-  /** The server says how many there are, itself included. */
+  /** Records the number of servers that the connected server reports, including itself. */
   told(count: number): void {
     this.#most = Math.max(this.#most, count);
     if (2 * count >= this.#most) {
@@ -35,7 +35,7 @@ export class Company {
     });
   }
 
-  /** There is no server for now. */
+  /** Cancels the pending timer, for example when the connection is lost. */
   stop(): void {
     this.#timer?.cancel();
     this.#timer = undefined;

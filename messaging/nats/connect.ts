@@ -1,4 +1,4 @@
-// Opens one connection and gives it as Bus and Store. The only way for the rest of Troupe to reach NATS.
+// Opens one NATS connection and exposes it as a Bus and a Store. The rest of Troupe reaches NATS only through this.
 import type { Bus, Store } from '../ports.ts';
 import { NatsBus } from './bus.ts';
 import { type Features, featuresOf } from './features.ts';
@@ -6,7 +6,9 @@ import { openLink } from './open-link.ts';
 import type { NatsOptions } from './options.ts';
 import { NatsStore } from './store.ts';
 
-/** A write whose acknowledgement is late for so long has most likely lost its server; asking again tells. */
+/**
+ * A write that is not acknowledged within this time has most likely lost its server. A retry determines the outcome.
+ */
 const WRITE_TIMEOUT_MS = 2_000;
 
 export interface NatsWorld {

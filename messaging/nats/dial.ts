@@ -13,7 +13,7 @@ import { NodeTransport, nodeResolveHost } from '@nats-io/transport-node/lib/node
 /** A batch of this size is sent at once, so that the server can work while a long turn continues. */
 const BATCH_BYTES = 32 * 1024;
 
-/** As the client's own `connect`, which knows what `options` mean. */
+/** Like the NATS client's own `connect`, with the same options, but using this transport. */
 export function connect(options: ConnectionOptions): Promise<NatsConnection> {
   setTransportFactory({ factory: newTransport, dnsResolveFn: nodeResolveHost });
   return NatsConnectionImpl.connect(options);
@@ -24,7 +24,7 @@ function newTransport(): NodeTransport {
   class EndingTransport extends NodeTransport {
     override dial({ hostname, port }: { hostname: string; port: number }): Promise<Socket> {
       const socket = createConnection(port, hostname).setNoDelay(true);
-      // Known from the beginning, so that it can be given up.
+      // Stored before it connects, so that `close` can abort the attempt.
       this.socket = socket;
       return new Promise((resolve, reject) => {
         socket.once('connect', () => {

@@ -1,6 +1,6 @@
-// What the servers promise of a write, by their own answers: how many keep what is in each bucket, which of those are
-// there now, which version each runs, and how often it syncs to disk. What a server does not tell is said not to be
-// told; nothing is taken on trust but what the one who wrote its configuration hands in. Pure.
+// Pure functions that derive the durability of writes from what the NATS servers report: the replicas of each bucket,
+// which of them are available, each server's version, and how often it syncs to disk. A setting that a server does not
+// report is shown as unknown, unless the caller that configured the servers supplies it.
 import type { BucketFacts, Durability, ServerFacts } from '../ports.ts';
 import { featuresOf, versionWarnings } from './features.ts';
 import type { SystemUser } from './servers.ts';
@@ -10,15 +10,15 @@ export interface DurabilityInput {
   readonly isClustered: boolean;
   readonly servers: readonly ServerFacts[];
   readonly system: SystemUser;
-  /** What is known of `sync_interval: always` from elsewhere. */
+  /** Whether the servers use `sync_interval: always`, if the caller knows. */
   readonly syncAlways: boolean | undefined;
-  /** By the name of the bucket. */
+  /** By bucket name. */
   readonly streams: ReadonlyMap<string, StreamInfo>;
-  /** Buckets that were asked for and are not there. */
+  /** The requested buckets that do not exist. */
   readonly lost: readonly string[];
 }
 
-/** How often servers sync that are not told. */
+/** The default sync interval of nats-server. */
 const COMPILED_SYNC_MS = 120_000;
 const LATE_LEADER = 'NATS leader failover takes 4 to 9 s.';
 
@@ -52,7 +52,7 @@ function systemWarnings(system: SystemUser, isClustered: boolean): string[] {
   return system === 'missing' && isClustered ? [`No system user is configured: ${LATE_LEADER}`] : [];
 }
 
-/** Servers that should keep what a stream holds and do not for the moment. */
+/** The servers whose replica of the stream is offline or lagging. */
 function awayOf({ cluster }: StreamInfo): string[] {
   const copies = cluster?.replicas ?? [];
   return copies
@@ -60,7 +60,7 @@ function awayOf({ cluster }: StreamInfo): string[] {
     .map(({ name }) => name);
 }
 
-/** True when all do, false when one does not. */
+/** True if all servers sync every write, false if any does not, and otherwise undefined. */
 function together(servers: readonly ServerFacts[]): boolean | undefined {
   if (servers.some(({ syncAlways }) => syncAlways === false)) return false;
   return servers.length > 0 && servers.every(({ syncAlways }) => syncAlways) ? true : undefined;
@@ -106,7 +106,7 @@ function named(servers: readonly ServerFacts[]): string {
   return servers.map(({ name }) => `"${name}"`).join(', ');
 }
 
-/** In one sentence, for people. */
+/** Describes the durability in one sentence, for users. */
 export function durabilityLine({ servers, replicas, away, syncAlways }: Durability): string {
   const copies = replicas === 1 ? 'stored on one server' : `stored on ${replicas} servers`;
   const missing = away.length === 0 ? '' : ` (${away.length} unavailable)`;
@@ -114,7 +114,7 @@ export function durabilityLine({ servers, replicas, away, syncAlways }: Durabili
   return `each write is ${copies}${missing}, ${syncWords(syncAlways, servers)} (nats-server ${versions})`;
 }
 
-/** A server in a few words, for people. */
+/** Describes a server in a few words, for users. */
 export function serverLine(server: ServerFacts): string {
   const { name, version, syncAlways } = server;
   return `"${name}" runs nats-server ${version}, ${syncWords(syncAlways, [server])}`;
@@ -125,7 +125,7 @@ function syncWords(syncAlways: boolean | undefined, servers: readonly ServerFact
   return syncAlways ? 'synced immediately' : `synced every ${longestSync(servers)}`;
 }
 
-/** The longest time that a write may wait for the disk of one of them. */
+/** The longest sync interval among the servers, as text. */
 function longestSync(servers: readonly ServerFacts[]): string {
   const late = servers.filter(({ syncAlways }) => syncAlways === false);
   const ms = Math.max(...late.map(({ syncEveryMs = COMPILED_SYNC_MS }) => syncEveryMs));

@@ -26,42 +26,42 @@ import { isUnled } from './refusals.ts';
 import { SharedConnections } from './shared-connections.ts';
 import type { StreamInfo } from './stream-api.ts';
 
-/** Documented monitoring: what each server knows of the groups that it is in. */
+/** A documented monitoring endpoint: each server reports the state of its Raft groups. */
 const ASK_GROUPS = '$SYS.REQ.SERVER.PING.RAFTZ';
 const ASK_USER = '$SYS.REQ.USER.INFO';
 const votesOf = (group: string) => `$NRG.V.${group}`;
 
-/** By whom streams and consumers are made: all servers are one group for that. */
+/** The meta group, which contains all servers and creates streams and consumers. */
 export const ASSIGNERS = '_meta_';
 
-/** An answer that takes longer makes one ask after the leader. */
+/** A response that takes longer than this triggers a leader check. */
 const LATE_MS = 400;
-/** Who is there says so within so long, also on a busy machine. */
+/** A live server responds within this time, even on a busy machine. */
 const ANSWER_MS = 300;
-/** To prove who one is may take longer; the next look has the connection then. */
+/** Authentication can take longer than a check waits. The next check then uses the connection. */
 const CONNECT_MS = 1_500;
-/** An election takes 0.8 s at most when nobody is in another's way. */
+/** An election without competing candidates takes at most 0.8 s. */
 const ELECTION_MS = 850;
-/** A leader that is heard, but does not answer, is looked at so often more. */
+/** How many more times to check a leader that still contacts its followers but does not respond. */
 const HEARD_MOST = 2;
 const LOOK_EACH_MS = 200;
-/** After that it is not looked again so soon, unless the server is another one. */
+/** The cooldown after a check. A reconnect resets it. */
 const REST_MS = 800;
-/** So many calls for a leader of one stream may follow each other closely, and then one in so long. */
+/** The rate limit for elections per stream: a burst of this many, and then one per interval. */
 const CLOSE_CALLS = 5;
 const CALL_EACH_MS = 20_000;
 
 export class Elections {
   readonly #link: Link;
   readonly #options: NatsOptions;
-  /** Of the streams that were opened here. Empty where nothing can be done for them. */
+  /** The Raft group of each stream opened here. Empty if elections cannot be triggered. */
   readonly #groups = new Map<string, string>();
-  /** Streams whose leader is looked for. */
+  /** The streams with a leader check in progress. */
   readonly #busy = new Set<string>();
-  /** When a stream may be looked at next. */
+  /** The earliest time of the next check, by stream. */
   readonly #rests = new Map<string, number>();
   readonly #calls = new Map<string, number>();
-  /** A connection to each server by itself, shared by all that look meanwhile: to prove who one is takes its time. */
+  /** A direct connection to each server. Concurrent checks share them, because authentication is slow. */
   readonly #reached: SharedConnections<Link>;
   #account: Promise<string | undefined> | undefined;
 
@@ -70,7 +70,7 @@ export class Elections {
     this.#options = options;
     const own = { name: `${options.name} (elections)`, connectTimeoutMs: CONNECT_MS, trace: silentTrace };
     this.#reached = new SharedConnections((servers) => openLink({ ...asSystem(options), ...own, servers }));
-    // The server that was lost may have led any of them.
+    // The lost server may have been the leader of any of these streams.
     link.onStatus((status) => {
       if (status !== 'connected') return;
       this.#rests.clear();
@@ -78,7 +78,7 @@ export class Elections {
     });
   }
 
-  /** By which name its servers know the group that keeps the stream. */
+  /** Records the name of the stream's Raft group. */
   learn(stream: string, { cluster }: StreamInfo): void {
     if (!cluster?.raft_group || this.#options.system === undefined) return;
     if (!featuresOf(this.#link.serverVersion).elections) return;
@@ -86,7 +86,7 @@ export class Elections {
     this.#account ??= this.#askAccount();
   }
 
-  /** As `ask`; while that takes long, or when it fails for want of a leader, one is seen to. */
+  /** Runs `request`, and starts a leader check if it is slow or fails because there is no leader. */
   async attend<T>(stream: string, ask: () => Promise<T>): Promise<T> {
     if (!this.#groups.has(stream)) return ask();
     let late: Timer;
@@ -112,7 +112,7 @@ export class Elections {
     const isResting = clock.monotonic() < (this.#rests.get(stream) ?? 0);
     if (isResting || status === 'closed' || this.#busy.has(stream)) return;
     this.#busy.add(stream);
-    // A connection that ends meanwhile is none of the asker's business.
+    // A failed check, such as on a closed connection, must not affect the request.
     const over = () => {
       this.#busy.delete(stream);
       this.#rests.set(stream, clock.monotonic() + REST_MS);
@@ -122,12 +122,12 @@ export class Elections {
   }
 
   /**
-   * Calls elections until the stream has a leader, or nobody knows. One that others have called is given its time: who
-   * calls meanwhile has them begin anew.
+   * Triggers elections until the stream has a leader or its state is unknown. An election that another client started
+   * gets time to finish, because a second vote request would restart it.
    */
   async #elect(stream: string): Promise<void> {
     const { clock, trace } = this.#link;
-    /** When an election that is under way has had its time. */
+    /** When the election in progress should have finished. */
     let dueAt = 0;
     for (let heard = 0; this.#link.status !== 'closed'; ) {
       const { members, call } = await this.#view(stream);
@@ -153,14 +153,17 @@ export class Elections {
     }
   }
 
-  /** What is known of the stream's servers where most is known: each is asked, since one cut off answers for itself. */
+  /**
+   * Returns the most complete view of the stream's group. Queries through every server, because a partitioned server
+   * reports only itself.
+   */
   async #view(stream: string): Promise<View> {
     const places = placesOf(this.#link, this.#options);
     const views = await Promise.all(places.map((place) => this.#viewFrom(place, stream)));
     const best = views.reduce((one, other) => (isBetter(other, one) ? other : one));
     const own = views[places.indexOf(this.#link.connection.getServer())];
     if (own && isQuorum(best.members) && !isQuorum(own.members)) {
-      // One that says nothing may only be slow.
+      // A server that does not respond may only be slow.
       this.#link.leaveLonely(own.members.length > 0);
     }
     return best;
@@ -181,14 +184,14 @@ export class Elections {
       return members;
     };
     const before = await ask((members) => isLed(members) || members.length === members[0]?.size);
-    // Much may have happened while the one that is lost was waited for.
+    // Query again, because the state may have changed while waiting for the lost server.
     const members = isLeaderless(before) ? await ask(({ length }) => length >= before.length) : before;
     const reply = link.newInbox();
     const call = () => link.connection.publish(votesOf(group), callTo(members), { reply });
     return { members, call };
   }
 
-  /** Whose the streams are, as the servers know it. */
+  /** Queries the name of the account that owns the streams. */
   async #askAccount(): Promise<string | undefined> {
     try {
       const { data } = await this.#link.request(ASK_USER, new Uint8Array(0), undefined, ANSWER_MS);
@@ -200,19 +203,19 @@ export class Elections {
   }
 }
 
-/** Of a stream's servers, through one of them. */
+/** The state of a stream's Raft group, as seen through one server. */
 interface View {
   readonly members: readonly Member[];
-  /** Has them elect a leader. */
+  /** Sends the vote request that starts an election. */
   readonly call: () => void;
 }
 
-/** A leader that one sees is one, whoever does not see him. */
+/** Prefers a view that shows a leader, and otherwise the view with more members. */
 function isBetter({ members: one }: View, { members: other }: View): boolean {
   return isLed(one) === isLed(other) ? one.length > other.length : isLed(one);
 }
 
-/** Until when the calls so far count, with one more; undefined when there were too many of late. */
+/** Charges one election to the rate limit and returns its new expiry time. Undefined if the limit is exceeded. */
 export function callsWith(until = 0, now: number): number | undefined {
   if (until > now + (CLOSE_CALLS - 1) * CALL_EACH_MS) return undefined;
   return Math.max(until, now) + CALL_EACH_MS;

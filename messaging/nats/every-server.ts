@@ -1,15 +1,15 @@
-// Questions that every server of a cluster answers for itself.
+// Scatter-gather requests, to which every server of a NATS cluster replies separately.
 import { decode } from '../envelope.ts';
 import type { Link } from './link.ts';
 import { addressesOf, type NatsOptions } from './options.ts';
 
-/** `host:port` of the servers that were given and of those that they know of. */
+/** The `host:port` of the configured servers and of the servers that they advertise. */
 export function placesOf({ connection }: Link, options: NatsOptions): string[] {
   const all = [...addressesOf(options), ...(connection.info?.connect_urls ?? [])];
   return [...new Set(all.map((url) => url.replace(/^\w+:\/\//, '')))];
 }
 
-/** Hands each answer to `take`, until that says that there are enough, nobody answers, or the time is over. */
+/** Passes each reply to `onReply` until it returns true, there are no responders, or the timeout expires. */
 export async function askEach(
   link: Link,
   question: { readonly subject: string; readonly body: string | Uint8Array; readonly withinMs: number },

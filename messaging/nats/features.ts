@@ -1,5 +1,5 @@
-// What a server can do, by its version. Old servers accept options they do not know and ignore them; new ones
-// refuse them. So nothing is ever sent that is not listed here.
+// The features of a NATS server, by version. Old servers ignore unknown options and new ones reject them, so an option
+// is sent only if it is listed here.
 import { TroupeError } from '../../schemas/errors.ts';
 
 export interface Features {
@@ -10,7 +10,7 @@ export interface Features {
   readonly metadata: boolean;
   /** `Nats-TTL`, once a stream allows it. */
   readonly ttl: boolean;
-  /** Several writes stored all or none. */
+  /** Atomic batch publishing. */
   readonly atomicBatch: boolean;
   /** `sync_interval: always` can be configured. */
   readonly syncAlways: boolean;
@@ -48,7 +48,7 @@ export function featuresOf(version: string): Features {
   };
 }
 
-/** Negative when `a` is older than `b`; what follows a dash is left aside. */
+/** Negative if `a` is older than `b`. Ignores pre-release suffixes. */
 export function compareVersions(a: string, b: string): number {
   const [left, right] = [a, b].map((text) => text.replace(/^v/, '').split('-')[0]!.split('.').map(Number));
   for (let index = 0; index < 3; index += 1) {

@@ -1,4 +1,4 @@
-// The real world's half of bus and store: NATS with JetStream.
+// The production adapters of the Bus and Store ports: NATS with JetStream.
 
 export { spreadClaims } from './claims.ts';
 export { connectNats, type NatsWorld } from './connect.ts';

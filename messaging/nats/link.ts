@@ -1,5 +1,5 @@
-// One connection to NATS and what is known of it: up or not, told at each change; requests that never hang. While
-// it is down nothing is queued: a sender hears UNAVAILABLE at once and decides itself.
+// One NATS connection, with its status, status listeners and requests that always time out. Nothing is queued while it
+// is disconnected: a request fails immediately with UNAVAILABLE, and the caller decides whether to retry.
 import {
   errors,
   type Msg,
@@ -19,7 +19,7 @@ import { type NoReply, ReplyMux } from './reply-mux.ts';
 import { secretToken } from './secret-token.ts';
 import { forbidden } from './wire.ts';
 
-/** Where every server is slow, none is better than another. */
+/** The minimum time between two reconnects away from an isolated server. If all are slow, switching does not help. */
 const LONELY_EACH_MS = 5_000;
 
 export class Link {
@@ -37,7 +37,7 @@ export class Link {
   readonly #company: Company;
   readonly #given: number;
   readonly #jsPrefix: string | undefined;
-  /** True if the connection is the caller's, who alone may close or reconnect it. */
+  /** True if the caller owns the connection. Only the owner may close or reconnect it. */
   readonly #isBorrowed: boolean;
   /** The subscriptions to remove from a borrowed connection on close. */
   readonly #subscriptions = new Set<Subscription>();
@@ -67,7 +67,7 @@ export class Link {
     void this.#follow();
   }
 
-  /** True when the server is one of a cluster, so that streams may have several copies. */
+  /** True if the server is part of a cluster, so that streams can have several replicas. */
   get isClustered(): boolean {
     return this.connection.info?.cluster !== undefined;
   }
@@ -77,7 +77,7 @@ export class Link {
     return this.isClustered || this.#jsPrefix !== undefined;
   }
 
-  /** True when there is another server to go to. */
+  /** True if there is another server to fail over to. */
   get hasOthers(): boolean {
     return this.#given > 1 || (this.connection.info?.connect_urls?.length ?? 0) > 1;
   }
@@ -95,7 +95,7 @@ export class Link {
     return this.connection.info?.version ?? '';
   }
 
-  /** A subject that nobody else listens to or can guess, below the prefix that this connection may use. */
+  /** Returns a unique, unguessable reply subject under this connection's inbox prefix. */
   newInbox(): string {
     return `${this.#inboxPrefix}.${secretToken()}`;
   }
@@ -133,7 +133,7 @@ export class Link {
     return () => this.#listeners.delete(listener);
   }
 
-  /** Resolves when the connection is up, or at once when `signal` is aborted or the connection closed for good. */
+  /** Waits until connected. Resolves to false if `signal` is aborted or the connection is closed. */
   async up(signal: AbortSignal): Promise<boolean> {
     while (this.#status === 'disconnected' && !signal.aborted) {
       await new Promise<void>((resolve) => {
@@ -149,7 +149,7 @@ export class Link {
     return this.#status === 'connected' && !signal.aborted;
   }
 
-  /** Rejects with a TroupeError when nothing was sent, else with a {@link NoReply}. */
+  /** Rejects with a TroupeError if nothing was sent, and otherwise with a {@link NoReply}. */
   async ask(
     subject: string,
     data: Uint8Array,
@@ -165,7 +165,7 @@ export class Link {
     }
   }
 
-  /** The same, as the Bus promises it: UNAVAILABLE, TIMEOUT or FORBIDDEN. */
+  /** Sends a request and maps failures to the errors of the Bus: UNAVAILABLE, TIMEOUT or FORBIDDEN. */
   async request(
     subject: string,
     data: Uint8Array,
@@ -179,7 +179,9 @@ export class Link {
     }
   }
 
-  /** The others have found together without the server at the other end. `isSure`: it says so itself. */
+  /**
+   * Reconnects because the other servers have a quorum without the connected one. `isSure`: that server confirms it.
+   */
   leaveLonely(isSure: boolean): void {
     const now = this.clock.monotonic();
     if (this.#status !== 'connected' || now < this.#staysUntil || !(isSure || this.#pulse.isWeak)) return;
@@ -219,14 +221,14 @@ export class Link {
     this.#mux.close();
   }
 
-  /** Its connection is dropped, and the client goes to another server. */
+  /** Drops the connection, so that the client fails over to another server. */
   #leave(why: string): void {
     if (this.#isBorrowed) return;
     this.trace.log('warn', `NATS server ${why}: disconnecting`, { server: this.connection.getServer() });
     void this.connection.reconnect();
   }
 
-  /** Watches over the server, where there is another to go to. */
+  /** Starts monitoring the server, if there is another one to fail over to. */
   #attend(): void {
     if (!this.hasOthers || this.#isBorrowed) return;
     this.#pulse.start();

@@ -8,10 +8,10 @@ import { reconnectPolicy } from './reconnect.ts';
 import { CREDENTIAL_NAMES, checkNatsSettings } from './settings.ts';
 import { connectFailure } from './wire.ts';
 
-/** A server that does not answer two of these in a row is taken for dead. */
+/** A server that misses two pings in a row is considered dead. */
 const PING_INTERVAL_MS = 5_000;
 const CONNECT_TIMEOUT_MS = 5_000;
-/** Where there is another server to try, one that does not greet us is not waited for. */
+/** A shorter connect timeout for when there is another server to try. */
 const CONNECT_ONE_OF_MS = 2_000;
 
 export async function openLink(options: NatsOptions): Promise<Link> {
@@ -30,7 +30,7 @@ export async function openLink(options: NatsOptions): Promise<Link> {
       pingInterval: PING_INTERVAL_MS,
       maxPingOut: 2,
       maxReconnectAttempts: -1,
-      // Credentials may be put right on the server while we wait.
+      // Keep retrying, because the credentials may be fixed on the server in the meantime.
       ignoreAuthErrorAbort: true,
       noAsyncTraces: true,
     });
@@ -41,8 +41,8 @@ export async function openLink(options: NatsOptions): Promise<Link> {
 }
 
 /**
- * Servers that refuse a client tell it of each other all the same, and until it is connected the client would go round
- * between them without end. When those that were given are used up, the last attempt is to hear why.
+ * A server that rejects a client still advertises its peers, so the client would cycle through them forever on its
+ * first connect. Once the configured servers are exhausted, one last attempt retrieves the reason for the rejection.
  */
 async function connectOnce(options: ConnectionOptions): Promise<NatsConnection> {
   const { reconnectToServer } = options;

@@ -1,4 +1,4 @@
-// What a connection needs to know, and its credentials in the client's words.
+// The options of a NATS connection, and their conversion to the NATS client's authentication and TLS options.
 
 import { type PeerCertificate, checkServerIdentity as serverIdentity } from 'node:tls';
 import { type ConnectionOptions, type NatsConnection, nkeys, type TlsOptions } from '@nats-io/transport-node';
@@ -8,7 +8,7 @@ import { hasIdentity, type NatsSettings, parseServerUrl, readSettingFile } from 
 import { readCreds } from './trust.ts';
 import { privateKeyOf, signedText } from './user-key.ts';
 
-/** By password, or by the path of a `.creds` file. */
+/** A user and password, or the path of a `.creds` file. */
 export interface Login {
   readonly user?: string;
   readonly pass?: string;
@@ -35,7 +35,7 @@ export interface NatsOptions extends NatsSettings {
   readonly syncAlways?: boolean;
 }
 
-/** The same way to the servers, as the user of their own account. */
+/** The same connection options, with the credentials of the system account user. */
 export function asSystem(options: NatsOptions): NatsOptions {
   const { user, pass, creds } = options.system ?? {};
   return { ...options, token: undefined, nkey: undefined, inboxPrefix: undefined, user, pass, creds };
@@ -88,8 +88,8 @@ function tlsOf(options: NatsOptions): TlsOptions | undefined {
 }
 
 /**
- * The server must prove that it is one of those given, to this authority. The client itself has no name to compare when
- * it was given an address.
+ * Requires a certificate from this CA for one of the configured hosts. The NATS client has no name to verify when it is
+ * given an IP address.
  */
 function provenBy(ca: string, servers: readonly string[]): TlsOptions {
   const given = servers.map(hostOf);

@@ -1,19 +1,22 @@
-// Asking again where a cluster of servers is between two leaders: nothing was done, or nothing can be done twice, and
-// soon somebody answers. A server that is alone has no leader to wait for, and its answer stands.
+// Retries operations while a NATS cluster elects a leader. Only for operations that were not applied or are idempotent.
+// A standalone server has no elections, so its errors are not retried.
 import { hasCode } from '../../schemas/errors.ts';
 import type { Link } from './link.ts';
 import { isUnled } from './refusals.ts';
 
-/** The longest that NATS takes to choose a leader is 9 s, compiled into the server. */
+/** A NATS leader election takes at most 9 s. That limit is compiled into the server. */
 export const ELECTION_MS = 12_000;
-/** Servers that have just started, or were away, are known to be there within so long: each says so every 10 s. */
+/**
+ * A server that has just started or returned is discovered within this time, because servers announce themselves every
+ * 10 s.
+ */
 export const GATHERING_MS = 12_000;
-/** Who waits for an answer is told sooner; it asks again. */
+/** Reads and writes give up sooner, because their callers are waiting and will retry. */
 export const READ_MS = 4_000;
 const FIRST_PAUSE_MS = 25;
 const LONGEST_PAUSE_MS = 250;
 
-/** Repeats while `isPassing` holds for its error and `withinMs` is not over; then throws the last error. */
+/** Retries while `isTransient` is true for the error, for up to `withinMs`. Then throws the last error. */
 export async function patiently<T>(
   link: Link,
   withinMs: number,
@@ -33,7 +36,7 @@ export async function patiently<T>(
   }
 }
 
-/** No leader, no answer, no connection for the moment. */
+/** True if there is currently no leader, no response or no connection. */
 export function isLeaderless(error: unknown): boolean {
   return hasCode(error, 'TIMEOUT') || isUnled(error);
 }

@@ -1,18 +1,18 @@
-// The place of a watch in its bucket, by which it goes on after a consumer was lost. It speaks to no server.
+// The position of a watch in its bucket, from which it resumes after it loses a consumer. It does no I/O.
 import { TroupeError } from '../../schemas/errors.ts';
 import type { WatchEvent, WatchOptions } from '../ports.ts';
 import type { StreamInfo } from './stream-api.ts';
 
 export interface PlaceInput {
-  /** The bucket. */
+  /** The name of the bucket. */
   readonly name: string;
   readonly options: WatchOptions;
 }
 
-/** Where a watch is: what it has yielded, and in which bucket. */
+/** Tracks the last revision that a watch has yielded, and the stream that it belongs to. */
 export class Place {
   readonly #input: PlaceInput;
-  /** When the stream was made; another time means another stream. */
+  /** The creation time of the stream. A different time means that the stream was re-created. */
   #created: string | undefined;
   #startRevision = 0;
   #cursor = 0;
@@ -23,7 +23,7 @@ export class Place {
     if (input.options.fromRevision !== undefined) this.#cursor = input.options.fromRevision - 1;
   }
 
-  /** Begins or resumes in this stream: what a consumer must deliver. Throws GONE, or NOT_FOUND for a new stream. */
+  /** Returns the revision from which a new consumer must deliver. Throws GONE, or NOT_FOUND for a re-created stream. */
   resume(info: StreamInfo): { fromRevision: number | undefined } {
     const { first_seq: first, last_seq: last } = info.state;
     if (this.#created === undefined) {
@@ -49,13 +49,13 @@ export class Place {
     return this.#startRevision;
   }
 
-  /** What of an attachment's events the reader sees. */
+  /** Returns a consumer's event if the reader should see it, and advances the cursor. */
   pass(event: WatchEvent): WatchEvent | undefined {
     if (event.type === 'current') {
       if (this.#isCurrent) return undefined;
       this.#isCurrent = true;
-      // The cursor stays: the server of the consumer may be behind the one that said how new the bucket is, and what
-      // it catches up with is still to be passed on.
+      // The cursor does not advance: the consumer's server may lag behind the one that reported the last revision, and
+      // the entries that it catches up on must still be yielded.
       return event;
     }
     const { revision, operation } = event.entry;

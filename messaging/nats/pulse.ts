@@ -1,11 +1,11 @@
-// Whether the server at the other end still answers. One that was paused, or cut off without a word, keeps its
-// connection open and says nothing; where there is another server to go to, waiting for it costs more than leaving.
-// Only silence that we were awake for counts: a process that was itself paused, or too busy to listen, blames nobody.
+// Pings the connected NATS server to detect a stall. A paused or partitioned server keeps its connection open but sends
+// nothing, and failing over to another server is cheaper than waiting. A check that runs late does not count, so a
+// process that was itself paused or busy does not blame the server.
 import type { NatsConnection } from '@nats-io/transport-node';
 import type { Clock, Timer } from '../ports.ts';
 
 const LOOK_MS = 250;
-/** So many looks in a row without a byte: a second and a quarter. */
+/** The number of consecutive checks without a received byte before the server counts as stalled: 1.25 s. */
 const SILENT_LOOKS = 5;
 
 export class Pulse {
@@ -17,7 +17,7 @@ export class Pulse {
   #silent = 0;
   #heardBytes = 0;
   #asked = false;
-  /** Answers to a ping of an earlier life of the connection are none. */
+  /** Incremented on each stop, so that replies to pings from an earlier connection are ignored. */
   #life = 0;
 
   constructor(connection: Pick<NatsConnection, 'flush' | 'stats'>, clock: Clock, onSilent: () => void) {
@@ -26,7 +26,7 @@ export class Pulse {
     this.#onSilent = onSilent;
   }
 
-  /** Whether an answer is missing already. */
+  /** True if a reply is already overdue. */
   get isWeak(): boolean {
     return this.#silent > 0;
   }

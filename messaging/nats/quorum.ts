@@ -7,7 +7,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { Clock } from '../ports.ts';
 import type { StreamApi, StreamInfo } from './stream-api.ts';
 
-/** Allows for coarse timestamps. Well below the silence after which any election starts. */
+/** Allows for coarse timestamps. Well below the shortest election timeout. */
 const TOLERANCE_MS = 100;
 const NANOS_PER_MS = 1_000_000;
 
@@ -69,9 +69,9 @@ export class Quorum {
   }
 }
 
-/** The leader that committed the barrier has heard from a quorum since. A deposed one that also answers has not. */
+/** True if the leader has had contact with a quorum since the barrier. A deposed leader that still responds has not. */
 function isFollowed({ config, cluster }: StreamInfo, withinMs: number): boolean {
-  // `active` is 0 for a replica that was never heard from.
+  // `active` is 0 for a replica that has never contacted the leader.
   const followers = (cluster?.replicas ?? []).filter(({ active = 0, current }) =>
     active > 0 ? active <= withinMs * NANOS_PER_MS : current,
   );

@@ -1,28 +1,29 @@
-// What the servers say of a group of theirs that keeps a stream, and the request that has them elect its leader. Pure.
+// Pure functions that interpret the servers' reports on a stream's Raft group, and build the vote request that starts
+// an election.
 import { allowsVoteRequest } from './features.ts';
 
-/** A leader sends what is written at once, and else something every second. */
+/** A leader replicates writes immediately, and otherwise sends a heartbeat every second. */
 const HEARD_MS = 400;
 
-/** What a server says of itself as one of a group. */
+/** A server's report on its own state in a Raft group. */
 export interface Member {
   readonly id: string;
   readonly state: string;
   readonly size: number;
   readonly quorum_needed: number;
   readonly term: number;
-  /** Whom it takes for the leader; absent from when somebody stands for election in a later term. */
+  /** The leader that it follows. Absent once a candidate has started an election in a later term. */
   readonly leader?: string;
-  /** Of the others, when it has heard each the last time, such as `1.2s`. */
+  /** The time since it last had contact with each peer, such as `1.2s`. */
   readonly peers?: Readonly<Record<string, { readonly last_seen?: string }>>;
-  /** Term and place of the last entry that it has; both 0 when it has none. */
+  /** The term and index of its last log entry. Both are 0 if its log is empty. */
   readonly pterm: number;
   readonly pindex: number;
   /** The server that sent this report. */
   readonly server?: { readonly ver?: string; readonly tags?: readonly string[] };
 }
 
-/** Of one group was asked. */
+/** Extracts the members from a RAFTZ reply for a single group. */
 export function membersIn(answer: unknown): Member[] {
   const { data, server } = (answer ?? {}) as Pick<Member, 'server'> & {
     data?: Record<string, Record<string, Member>>;
@@ -37,27 +38,29 @@ export function mayRequestVotes(members: readonly Member[]): boolean {
   return members.every(({ server }) => allowsVoteRequest(server?.ver, server?.tags));
 }
 
-/** Whether they could elect a leader. Too few tell nothing, neither that there is one nor that there is none. */
+/** Whether enough members reported to elect a leader. With fewer, it is unknown whether there is a leader. */
 export function isQuorum([first, ...others]: readonly Member[]): boolean {
   return first !== undefined && others.length + 1 >= first.quorum_needed;
 }
 
-/** One that was elected in an earlier term has only not heard of his end yet. */
+/**
+ * Whether the group has a leader in the newest term. A leader of an earlier term has been deposed without knowing it.
+ */
 export function isLed(members: readonly Member[]): boolean {
   return isQuorum(members) && newestOf(members).some(({ state }) => state === 'LEADER');
 }
 
 /**
- * Whether they need one. Servers that have nothing yet are left to elect their first: they would give their votes to
- * whom they are asked for, and each would wait anew.
+ * Whether the group needs an election. A group with empty logs is left to elect its first leader: its members would
+ * vote for the requested candidate, and each would restart its election timeout.
  */
 export function isLeaderless(members: readonly Member[]): boolean {
   return isQuorum(members) && !isLed(members) && members.some(({ pindex }) => pindex > 0);
 }
 
 /**
- * Whether waiting is in vain: nobody has stood for election, or called for one, since their leader fell silent, or he
- * who stands knows less than so many others that too few will vote for him.
+ * Whether waiting will not help: either no election has started since the leader went silent, or the candidate's log is
+ * too far behind to win a quorum.
  */
 export function isStuck(members: readonly Member[]): boolean {
   const isHopeless = (one: Member) =>
@@ -65,7 +68,9 @@ export function isStuck(members: readonly Member[]): boolean {
   return newestOf(members).some((one) => one.leader || (one.state === 'CANDIDATE' && isHopeless(one)));
 }
 
-/** Whether somebody hears from the leader, who is only slow to answer, then: a tenth of a second ago, say. */
+/**
+ * Whether a follower had contact with the leader very recently, which means that the leader is only slow to respond.
+ */
 export function isHeard(members: readonly Member[]): boolean {
   return members.some(({ leader = '', peers = {} }) => {
     const [, ago, unit] = /^([\d.]+)([nµm]s)$/.exec(peers[leader]?.last_seen ?? '') ?? [];
@@ -73,7 +78,7 @@ export function isHeard(members: readonly Member[]): boolean {
   });
 }
 
-/** Those that have heard of the newest term. */
+/** The members that are in the newest term. */
 function newestOf(members: readonly Member[]): readonly Member[] {
   return members.filter(({ term }) => term === termOf(members));
 }
@@ -83,12 +88,12 @@ function termOf(members: readonly Member[]): number {
 }
 
 /**
- * A request for votes, as servers send it: the next term, the last entry's term and place, and the candidate. It is in
- * the name of the one that knows most and as if that one lacked its last entry: who knows as much stands for election
- * himself, and who knows less gives his vote and stands in nobody's way.
+ * Builds a vote request in the servers' wire format: the next term, the term and index of the last entry, and the
+ * candidate. It names the most up-to-date member, but omits that member's last entry. Members that are equally up to
+ * date then stand for election themselves, and members that are behind grant their vote and do not compete.
  *
- * The candidate has to be one of the group. A leader that hears of anybody else makes him a member, up to nats-server
- * 2.11.10 and in 2.12.0, and waits for his acknowledgements from then on.
+ * The candidate must be a member of the group. Up to nats-server 2.11.10 and in 2.12.0, a leader adds an unknown
+ * candidate as a member and then waits for its acknowledgements.
  */
 export function callTo(members: readonly Member[]): Uint8Array {
   const best = bestOf(members);

@@ -1,7 +1,7 @@
-// What JetStream refuses, by its codes, and what that means here.
+// The error codes of the JetStream API, and their mapping to TroupeErrors.
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 
-/** Error codes of JetStream that mean something to us. */
+/** The JetStream error codes that Troupe handles. */
 export const REFUSAL = {
   streamNotFound: 10059,
   streamNameInUse: 10058,
@@ -20,7 +20,7 @@ export const REFUSAL = {
   notEnabled: 10076,
   notEnabledForAccount: 10039,
   clusterIncomplete: 10004,
-  /** Too few servers for the copies that are asked for. */
+  /** Too few servers for the requested number of replicas. */
   clusterNoPeers: 10005,
   clusterNotAvailable: 10008,
   clusterNotLeader: 10009,
@@ -33,7 +33,7 @@ export interface ApiError {
   readonly description?: string;
 }
 
-/** An answer of JetStream that is a refusal. */
+/** An error response from the JetStream API. */
 export class Refused extends Error {
   override readonly name = 'Refused';
   readonly refusal: ApiError;
@@ -48,14 +48,14 @@ export function isRefused(error: unknown, code: number): boolean {
   return error instanceof Refused && error.refusal.err_code === code;
 }
 
-/** Nobody answers for the stream, or who does says that none leads it. */
+/** True if the stream has no responders, or the responding server reports that it has no leader. */
 export function isUnled(error: unknown): boolean {
   return error === 'nobody' || hasCode(error, 'UNAVAILABLE') || UNLED.some((code) => isRefused(error, code));
 }
 
 const UNLED = [REFUSAL.clusterNotAvailable, REFUSAL.clusterNotLeader, REFUSAL.clusterIncomplete];
 
-/** A refusal as the user should read it. */
+/** Converts a JetStream error to a TroupeError for the user. Returns other errors unchanged. */
 export function refusalToError(error: unknown, what: string): unknown {
   if (!(error instanceof Refused)) return error;
   const { refusal } = error;

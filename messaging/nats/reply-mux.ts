@@ -1,5 +1,5 @@
-// Requests with one subscription for all replies and one coarse wheel for all time-outs. A promise and a timer of
-// the client's own for each request limit it to a third of what the server can do.
+// Multiplexes requests over one reply subscription, with one coarse timer wheel for all timeouts. The NATS client's own
+// promise and timer per request would limit throughput to a third of the server's capacity.
 
 import type { Msg, NatsConnection, Subscription } from '@nats-io/transport-node';
 import type { TroupeError } from '../../schemas/errors.ts';
@@ -8,7 +8,10 @@ import { isStrayAck } from './publish-ack.ts';
 import { secretToken } from './secret-token.ts';
 import { forbidden, statusOf, toWire } from './wire.ts';
 
-/** Why no reply came. `nobody`: certainly not delivered. All others: perhaps delivered. */
+/**
+ * Why no reply arrived. With `nobody` (no responders) the request was certainly not delivered. Otherwise it may have
+ * been.
+ */
 export type NoReply = 'nobody' | 'timeout' | 'disconnected' | 'closed' | 'denied';
 
 interface Waiting {
@@ -18,7 +21,7 @@ interface Waiting {
   readonly reject: (why: unknown) => void;
 }
 
-/** A time-out comes at most so much late. */
+/** The resolution of the timer wheel, and so the longest that a timeout is late. */
 const TICK_MS = 20;
 const INBOX_HINT = '. Set an allowed inbox prefix.';
 
@@ -30,10 +33,10 @@ export class ReplyMux {
   #subscription: Subscription | undefined;
   /** True once the server has accepted the subscription. Until then, a request could be applied without a reply. */
   #isAccepted = false;
-  /** Requests that wait for that, by ID. */
+  /** The requests that wait for the subscription to be accepted, by ID. */
   readonly #unsent = new Map<string, Uint8Array>();
   readonly #waiting = new Map<string, Waiting>();
-  /** Requests by the tick in which their time is over. */
+  /** Request IDs by the tick in which they time out. */
   readonly #wheel = new Map<number, string[]>();
   #wheelTimer: Timer | undefined;
   #tick = 0;

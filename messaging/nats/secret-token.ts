@@ -1,12 +1,15 @@
-// Tokens of subjects that answers come to. Nodes may answer whoever asked them, and so may publish to every inbox
-// whose name they know: knowing one must not tell the next, as it does with the NATS client's own inboxes.
+// Unguessable tokens for reply subjects. Nodes must be able to reply to any requester, so they may publish to every
+// inbox whose name they know. One name must therefore not reveal the next, as it does with the NATS client's own
+// inboxes.
 import { randomFillSync } from 'node:crypto';
 
 const TOKEN_BYTES = 15;
 const drawn = Buffer.alloc(512 * TOKEN_BYTES);
 let used = drawn.length;
 
-/** 20 characters, 120 bits that nobody can guess. Drawn in advance, since each request needs one. */
+/**
+ * Returns 120 random bits as 20 characters. The bytes are generated in batches, because every request needs a token.
+ */
 export function secretToken(): string {
   if (used === drawn.length) {
     randomFillSync(drawn);

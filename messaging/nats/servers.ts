@@ -1,6 +1,6 @@
-// What each server of a cluster is, by its own answer: its name, its version, and how it syncs to disk. A user of the
-// servers' own account asks all of them at once; without one each that can be reached is connected to, and greets with
-// its name and version. Nothing is made up for a server that does not tell.
+// Queries the name, version and disk sync setting of each NATS server. A system account user queries all servers at
+// once. Without one, this connects to each reachable server and reads its INFO message. A setting that a server does
+// not report stays unknown.
 import type { ConnectionOptions } from '@nats-io/transport-node';
 import { hasCode } from '../../schemas/errors.ts';
 import { encode } from '../envelope.ts';
@@ -12,13 +12,16 @@ import type { Link } from './link.ts';
 import { openLink } from './open-link.ts';
 import { asSystem, authenticate, type NatsOptions } from './options.ts';
 
-/** Answered by every server to a user of the system account; to others nobody answers. */
+/** Every server replies to this, but only for a user of the system account. */
 const ASK_SERVERS = '$SYS.REQ.SERVER.PING.JSZ';
-/** A server that is asked or greeted and says nothing for so long is not told of. */
+/** A server that does not respond within this time is omitted. */
 const ASK_MS = 1_000;
 const NANOS_PER_MS = 1_000_000;
 
-/** What the servers say to the user of their own account; `missing`: there is none, `away`: nobody can be asked. */
+/**
+ * The state of the system account user. `taken`: accepted; `missing`: none is configured; `away`: no server is
+ * reachable.
+ */
 export type SystemUser = 'taken' | 'refused' | 'missing' | 'away';
 
 export interface ServersTold {
@@ -42,7 +45,7 @@ async function askedAll(options: NatsOptions): Promise<{ system: SystemUser; fou
     link = await openLink({ ...asSystem(options), name: `${options.name} (servers)` });
   } catch (error) {
     if (hasCode(error, 'UNAUTHORIZED')) return { system: 'refused', found: [] };
-    // Its credentials have not come yet.
+    // The credentials file does not exist yet.
     if (hasCode(error, 'SETUP')) return { system: 'missing', found: [] };
     if (hasCode(error, 'UNAVAILABLE')) return { system: 'away', found: [] };
     throw error;
@@ -55,7 +58,7 @@ async function askedAll(options: NatsOptions): Promise<{ system: SystemUser; fou
   }
 }
 
-/** Resolves when as many have answered as there are, or after {@link ASK_MS}. */
+/** Resolves when all servers of the cluster have replied, or after {@link ASK_MS}. */
 async function answersOf(link: Link): Promise<ServerFacts[]> {
   const found: ServerFacts[] = [];
   const question = { subject: ASK_SERVERS, body: encode({ config: true }), withinMs: ASK_MS };
@@ -75,7 +78,7 @@ interface ServerAnswer {
   };
 }
 
-/** Reads one answer; undefined when it is none. Exported for its spec. */
+/** Parses one reply; undefined if it is invalid. Exported for its spec. */
 export function factsIn(answer: unknown): ServerFacts | undefined {
   const { server, data } = (answer ?? {}) as ServerAnswer;
   if (typeof server?.name !== 'string' || typeof server.ver !== 'string') return undefined;
@@ -86,14 +89,14 @@ export function factsIn(answer: unknown): ServerFacts | undefined {
 }
 
 function syncIn(version: string, config: NonNullable<ServerAnswer['data']>['config']): boolean | undefined {
-  // Older servers do not know the setting: they sync every two minutes.
+  // Older servers do not have the setting, and sync every two minutes.
   if (!featuresOf(version).syncAlways) return false;
-  // Left out when false; the interval is there when the setting is known at all.
+  // `sync_always` is omitted when false. `sync_interval` is present if the server reports these settings at all.
   if (config?.sync_always === true) return true;
   return config?.sync_interval === undefined ? undefined : false;
 }
 
-/** The servers that were given and those that they know of, each by its greeting. */
+/** Reads the INFO message of each configured or advertised server. */
 async function greeted(link: Link, options: NatsOptions): Promise<ServerFacts[]> {
   const { info } = link.connection;
   const places = link.isClustered && !options.connection ? placesOf(link, options) : [];
@@ -110,7 +113,7 @@ async function greeting(server: string, secure: ConnectionOptions): Promise<Serv
     await connection.close();
     return factsIn({ server: { name: info?.server_name, ver: info?.version } });
   } catch {
-    // Which servers should be there and are not, their streams tell.
+    // Missing servers are reported through the replica state of their streams.
     return undefined;
   }
 }

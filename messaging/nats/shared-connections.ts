@@ -1,5 +1,5 @@
-// Connections that several share for a short time, and that are closed together. One that is still being opened then is
-// closed as soon as it is open; one that cannot be opened is tried again by who asks next.
+// A short-lived pool of shared connections that are closed together. A connection that is still opening at that time is
+// closed as soon as it opens. A failed connection is retried by the next caller.
 
 export class SharedConnections<T extends { close(): Promise<unknown> }> {
   readonly #open: (place: string) => Promise<T>;
@@ -9,12 +9,12 @@ export class SharedConnections<T extends { close(): Promise<unknown> }> {
     this.#open = open;
   }
 
-  /** Undefined when it cannot be opened. */
+  /** Resolves to undefined if the connection cannot be opened. */
   get(place: string): Promise<T | undefined> {
     const known = this.#opened.get(place);
     if (known) return known;
     const opening: Promise<T | undefined> = this.#open(place).catch(() => {
-      // Meanwhile all may have been closed, and another be open there.
+      // The pool may have been closed in the meantime, and hold a newer connection to this address.
       if (this.#opened.get(place) === opening) this.#opened.delete(place);
       return undefined;
     });

@@ -1,6 +1,6 @@
-// The Store port over JetStream: buckets with the settings that the KV specification asks for (ADR-8), so that any
-// NATS tool can read them. A bucket kept on disk that has vanished is never made anew by running code: an empty
-// bucket would look like an empty cluster.
+// The Store port over JetStream. Buckets use the settings of the KV specification (ADR-8), so that any NATS tool can
+// read them. A running process never re-creates a missing file bucket, because an empty bucket would look like an empty
+// cluster.
 
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import { checkOptions, checkSettings, missingBucket, settingsOf } from '../buckets.ts';
@@ -22,12 +22,12 @@ import { StreamApi, type StreamConfig, type StreamInfo } from './stream-api.ts';
 
 const NANOS_PER_MS = 1_000_000;
 const DUPLICATE_WINDOW_MS = 120_000;
-/** Copies of each new bucket where there is a cluster, unless told otherwise: any one server may be lost. */
+/** The default number of replicas of a new bucket in a NATS cluster. It tolerates the loss of any one server. */
 const CLUSTER_REPLICAS = 3;
 
 export interface NatsStoreOptions {
   readonly writeTimeoutMs: number;
-  /** How the servers are reached. */
+  /** The options for connecting to the servers. */
   readonly connection: NatsOptions;
 }
 
@@ -38,7 +38,7 @@ export class NatsStore implements Store {
   readonly #api: StreamApi;
   readonly #quota: QuotaGuard;
   readonly #closing = sharedEnding();
-  /** What was opened here, with its settings. */
+  /** The stream configurations of the buckets that this store has opened. */
   readonly #opened = new Map<string, StreamConfig>();
 
   constructor(link: Link, options: NatsStoreOptions) {
@@ -99,7 +99,7 @@ export class NatsStore implements Store {
     return durabilityOf({ isClustered, ...(await told), syncAlways, streams, lost });
   }
 
-  /** Ends the watches; the connection belongs to who opened it. */
+  /** Ends the watches. The connection stays open, because its owner closes it. */
   async close(): Promise<void> {
     this.#closing.abort();
   }
@@ -123,7 +123,7 @@ export class NatsStore implements Store {
     return patiently(this.#link, ELECTION_MS, isLeaderless, () => this.#api.info(stream));
   }
 
-  /** Creates the stream; when somebody else was quicker, theirs is looked at. */
+  /** Creates the stream. If another process created it first, returns the existing stream. */
   async #create(config: StreamConfig, hasDefaultReplicas = false): Promise<StreamInfo> {
     const isAlone = (error: unknown) => isRefused(error, REFUSAL.clusterNoPeers);
     const create = () => patiently(this.#link, ELECTION_MS, isLeaderless, () => this.#api.create(config));

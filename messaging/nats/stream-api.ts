@@ -1,4 +1,4 @@
-// JetStream's own requests that a bucket needs, as JSON over the connection. What it refuses is thrown as it says it.
+// The JetStream API requests that a bucket needs, sent as JSON. Error responses are thrown as {@link Refused}.
 import { hasCode } from '../../schemas/errors.ts';
 import { decode, encode } from '../envelope.ts';
 import { fromToken } from '../identity.ts';
@@ -27,7 +27,7 @@ export interface StreamInfo {
     readonly bytes: number;
     readonly num_subjects?: number;
   };
-  /** Absent on a server that is alone. */
+  /** Absent on a standalone server. */
   readonly cluster?: ClusterInfo;
 }
 
@@ -47,14 +47,14 @@ export interface AccountInfo {
 
 export interface ClusterInfo {
   readonly name?: string;
-  /** By which name the servers know those among them that keep the stream. */
+  /** The name of the stream's Raft group. */
   readonly raft_group?: string;
   readonly leader?: string;
   readonly replicas?: readonly {
     readonly name: string;
     readonly current?: boolean;
     readonly offline?: boolean;
-    /** Nanoseconds since the leader heard from it. */
+    /** Nanoseconds since the leader's last contact with it. */
     readonly active?: number;
   }[];
 }
@@ -67,7 +67,7 @@ interface StoredMessage {
   readonly time: string;
 }
 
-/** A read that nobody has answered so soon is asked again, of whoever leads then. */
+/** A read that gets no response within this time is retried, and may then reach a new leader. */
 const READ_TRY_MS = 750;
 
 /** Never use a sequence beyond the last: up to nats-server 2.12, applying that resets the replicas of the stream. */
@@ -106,7 +106,7 @@ export class StreamApi {
     await this.call(`STREAM.DELETE.${stream}`);
   }
 
-  /** A message as the stream's leader has it, or undefined. */
+  /** Reads a message from the stream's leader. Undefined if it does not exist. */
   async message(stream: string, which: object): Promise<StoredMessage | undefined> {
     try {
       const answer = await this.#read(`STREAM.MSG.GET.${stream}`, which, stream);
@@ -157,12 +157,15 @@ export class StreamApi {
     }
   }
 
-  /** Of what is made or removed. Throws {@link Refused}, or UNAVAILABLE, TIMEOUT, FORBIDDEN. */
+  /**
+   * Sends a request that creates or deletes a stream or consumer. Throws {@link Refused}, UNAVAILABLE, TIMEOUT or
+   * FORBIDDEN.
+   */
   call(verb: string, body?: object, withinMs = this.#timeoutMs): Promise<object> {
     return this.#elections.attend(ASSIGNERS, () => this.#ask(verb, body, withinMs));
   }
 
-  /** Nobody waits for that, so that no leader is looked for. Errors as with {@link StreamApi.call}. */
+  /** Runs in the background, so it triggers no leader check. Errors: as for {@link StreamApi.call}. */
   async removeConsumer(stream: string, name: string): Promise<void> {
     await this.#ask(`CONSUMER.DELETE.${stream}.${name}`, {}, this.#timeoutMs);
   }
@@ -202,7 +205,7 @@ export function entryOf(prefix: string, stored: StoredMessage): Entry {
   };
 }
 
-/** Deletions by anybody's client, and markers that a server leaves when an entry's time is over. */
+/** True for a deletion by any KV client, and for the marker that a server writes when an entry expires. */
 function isDeletion(headers: string): boolean {
   return /^(KV-Operation: *(DEL|PURGE)|Nats-Marker-Reason:)/m.test(headers);
 }

@@ -1,5 +1,5 @@
-// NATS' decentralised credentials: an operator, the account of the server itself, the account of the cluster, and users
-// that a signing key of that account makes. Seeds are secrets: they are handed in and out as text, and kept by others.
+// NATS decentralized authentication: an operator, the system account, the cluster's account, and the users that a
+// signing key of that account issues. Seeds are secrets. They are passed in and out as text, and callers store them.
 import { sign } from 'node:crypto';
 import {
   type Account,
@@ -21,21 +21,21 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { Permissions } from '../permissions.ts';
 import { isPair, privateKeyOf } from './user-key.ts';
 
-/** The secret keys of a cluster, as NATS spells seeds. */
+/** The secret keys of a cluster, as NKey seeds. */
 export interface Seeds {
   readonly operator: string;
   readonly system: string;
   readonly account: string;
-  /** Signs users, in the name of the account. */
+  /** The account's signing key, which signs user JWTs. */
   readonly signer: string;
 }
 
-/** What servers are configured with. Holds no secret. */
+/** The JWTs and public keys for the server configuration. Contains no secrets. */
 export interface TrustTexts {
   readonly operator: string;
   readonly systemAccount: string;
   readonly account: string;
-  /** Accounts by their public keys. */
+  /** Account JWTs by public key. */
   readonly accounts: Readonly<Record<string, string>>;
 }
 
@@ -48,17 +48,17 @@ export interface UserClaims {
   readonly name: string;
   readonly publicKey: string;
   readonly permissions: Permissions | undefined;
-  /** Epoch milliseconds; absent: never. */
+  /** Epoch milliseconds. If absent, the user never expires. */
   readonly expiresAt?: number;
 }
 
-/** What a `.creds` file says, but for its seed. */
+/** The contents of a `.creds` file, without its seed. */
 export interface CredsFacts {
   readonly name: string;
   readonly publicKey: string;
   readonly expiresAt: number | undefined;
   readonly issuedAt: number;
-  /** Of the user's inboxes, where it may not listen to all. */
+  /** The user's inbox prefix, if the user may not subscribe to all inboxes. */
   readonly inboxPrefix: string | undefined;
 }
 
@@ -95,7 +95,7 @@ export function newUser(): UserKeys {
   return { publicKey: keys.getPublicKey(), seed: seedOf(keys) };
 }
 
-/** The user behind a seed. Errors: `SETUP`; the text is never quoted. */
+/** Derives a user's keys from a seed. Errors: `SETUP`, which never quotes the seed. */
 export function userOf(seed: string, where: string): UserKeys {
   try {
     return { publicKey: keysOf(seed.trim()).getPublicKey(), seed: seed.trim() };
@@ -104,7 +104,7 @@ export function userOf(seed: string, where: string): UserKeys {
   }
 }
 
-/** Public keys of users, each with the time in epoch seconds up to which what was signed for it is void. */
+/** Maps the public key of a user to a time in epoch seconds. JWTs issued for that user up to that time are revoked. */
 export type Revocations = Readonly<Record<string, number>>;
 
 export async function trustTexts(
@@ -117,7 +117,7 @@ export async function trustTexts(
   );
   const [systemKey, accountKey] = [system!.getPublicKey(), account!.getPublicKey()];
   const options = { signer: operator! };
-  // Hosts are users of both.
+  // Revocations apply to both accounts, because hosts are users of both.
   const systemJwt = await encodeAccount('SYS', system!, { limits: ACCOUNT, revocations }, options);
   const claims = {
     limits: { ...ACCOUNT, ...JETSTREAM },
@@ -133,12 +133,12 @@ export async function trustTexts(
   };
 }
 
-/** Of an account, from the text that its servers have. */
+/** Reads the revocations from an account JWT. */
 export function revocationsIn(accountJwt: string): Revocations {
   return decode<Account>(accountJwt).nats.revocations ?? {};
 }
 
-/** A key to seal for: what is sealed for it can be read by who made it and nobody else. */
+/** Creates an encryption key pair. Only its creator can open data that is sealed for its public key. */
 export function newSealKey(): { publicKey: string; open(text: string, by: string): string } {
   const keys = createCurve();
   return {
@@ -158,12 +158,15 @@ export function sealed(text: string, sealTo: string): { text: string; by: string
   return { text: Buffer.from(bytes).toString('base64'), by: keys.getPublicKey() };
 }
 
-/** A user of the cluster's account. The holder of the key proves itself to any server of the cluster with it. */
+/**
+ * Issues a JWT for a user of the cluster's account. The key's holder can authenticate to any server of the cluster with
+ * it.
+ */
 export function userJwt(seeds: Seeds, claims: UserClaims): Promise<string> {
   return signedUser(claims, seeds.account, { signer: keysOf(seeds.signer) });
 }
 
-/** A user of the servers' own account. */
+/** Issues a JWT for a user of the system account. */
 export function systemJwt(seeds: Seeds, claims: UserClaims): Promise<string> {
   return signedUser(claims, seeds.system);
 }
@@ -184,7 +187,7 @@ export function credsText(jwt: string, seed: string): string {
   return new TextDecoder().decode(fmtCreds(jwt, keysOf(seed)));
 }
 
-/** Errors: `SETUP` for what is no `.creds` file. Never quotes it. */
+/** Parses a `.creds` file. Errors: `SETUP` if it is invalid. The error never quotes the content. */
 export function readCreds(text: string, where: string): CredsFacts & { jwt: string; seed: string } {
   const [jwt, seed] = [...text.matchAll(/-{3,}BEGIN[^\n]*-{3,}\s+(\S+)\s+-{3,}END/g)].map(([, body]) => body);
   try {
@@ -204,7 +207,7 @@ export function readCreds(text: string, where: string): CredsFacts & { jwt: stri
   }
 }
 
-/** Whether they are signed by whom they name is for servers to judge. */
+/** Decodes the claims without verifying the signature, which the servers do. */
 function claimsIn(jwt: string): ReturnType<typeof decode<User>> {
   return JSON.parse(Buffer.from(jwt.split('.')[1]!, 'base64url').toString());
 }
@@ -220,12 +223,14 @@ function userKey(publicKey: string): KeyPair {
   try {
     if (publicKey.startsWith('U')) return fromPublic(publicKey);
   } catch {
-    // Told below.
+    // Reported below.
   }
   throw new TroupeError('BAD_REQUEST', 'publicKey: must be the public key of a NATS user');
 }
 
-/** The library's own take 5 ms to tell their public key, and 8 to sign. */
+/**
+ * Caches the public key and signs with Node's crypto. The library takes 5 ms to derive a public key and 8 ms to sign.
+ */
 function keysOf(seed: string): KeyPair {
   const keys = fromSeed(new TextEncoder().encode(seed));
   const publicKey = keys.getPublicKey();

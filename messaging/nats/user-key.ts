@@ -1,24 +1,24 @@
-// The keys of NATS users in Node's own cryptography. The client's is written in JavaScript and holds a process up for
-// 30 ms at each connection, a hundred times as long.
+// Handles NATS user keys with Node's crypto. The NATS client's JavaScript implementation blocks the process for 30 ms
+// on each connection, which is a hundred times longer.
 import { createPrivateKey, createPublicKey, type KeyObject, sign } from 'node:crypto';
 
 const BASE32 = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567';
-/** What stands before the 32 bytes of a private Ed25519 key in the form that Node reads (RFC 8410). */
+/** The PKCS #8 prefix before the 32 bytes of an Ed25519 private key (RFC 8410). */
 const PKCS8 = Buffer.from('302e020100300506032b657004220420', 'hex');
 
-/** The private key that a seed, `SU…`, stands for. Throws for what is none. */
+/** Decodes a seed (`SU…`) into a private key. Throws if the seed is invalid. */
 export function privateKeyOf(seed: string): KeyObject {
   const secret = bytesOf(seed).subarray(2, 34);
   return createPrivateKey({ key: Buffer.concat([PKCS8, secret]), format: 'der', type: 'pkcs8' });
 }
 
-/** Whether the public key, `U…`, is the other half of the private one. */
+/** Whether the public key (`U…`) belongs to the private key. */
 export function isPair(key: KeyObject, publicKey: string): boolean {
   const own = createPublicKey(key).export({ format: 'der', type: 'spki' }).subarray(-32);
   return own.equals(bytesOf(publicKey).subarray(1, 33));
 }
 
-/** What the server wants for the text that it drew: the signature in base 64. */
+/** Signs the server's nonce, and returns the signature in base64. */
 export function signedText(key: KeyObject, text: string): string {
   return sign(null, Buffer.from(text), key).toString('base64');
 }

@@ -1,15 +1,14 @@
-// A watch of a bucket that does not end when its server does.
+// A bucket watch that survives the loss of its server.
 //
-// Underneath is an ephemeral pull consumer: the server sends only what was asked for, so a slow reader holds at most
-// a batch and nothing grows. Whatever ends a consumer (a lost connection, a restarted server, missing heartbeats, a
-// gap in its numbering) ends one *attachment*; the next attaches behind the last revision that was yielded. So each
-// revision is yielded once, in order. Where that place is no longer kept, or the bucket is not the one the watch began
-// with, the watch ends with GONE and its reader starts anew. Consumers are removed when an attachment ends, and once
-// more when the next one holds: a server that was cut off did not hear of it, and in a cluster it takes minutes until
-// the servers remove by themselves what nobody asks any more.
+// It reads from an ephemeral pull consumer. The server sends only what was pulled, so a slow reader buffers at most one
+// batch. When a consumer ends (a lost connection, a server restart, missed heartbeats, a sequence gap), a new one
+// starts after the last revision that was yielded. Each revision is therefore yielded once, in order. If that revision
+// is no longer retained, or the bucket was re-created, the watch fails with GONE and its reader starts over. A consumer
+// is deleted when it ends, and again once its successor is running: a partitioned server misses the first deletion, and
+// a cluster takes minutes to remove inactive consumers by itself.
 //
-// Without `fromRevision` the newest entry of each key comes first. It is complete when the server has nothing more
-// waiting, or when a revision appears that is newer than the bucket was when the watch began.
+// Without `fromRevision`, the newest entry of each key comes first. That snapshot is complete when the server has
+// nothing pending, or when a revision arrives that is newer than the bucket was at the start of the watch.
 import { backOff } from '../../schemas/back-off.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
 import type { WatchEvent, WatchOptions } from '../ports.ts';
@@ -19,18 +18,18 @@ import { Place } from './place.ts';
 import { isRefused, REFUSAL } from './refusals.ts';
 import type { StreamApi, StreamInfo } from './stream-api.ts';
 
-/** Pauses between attachments grow from the first to the last, each shortened by chance. */
+/** The bounds of the exponential backoff between consumers, before jitter. */
 const RETRY_MIN_MS = 100;
 const RETRY_MAX_MS = 5_000;
 /**
- * After a server was lost a consumer may be given to it, and nobody answers: the next one is likely to be given to
- * another. A busy cluster gets more time with each.
+ * The timeout for creating a consumer. A new consumer can be assigned to a lost server and get no response, while a
+ * retry is likely to be assigned to another. The timeout grows with each failure, for busy clusters.
  */
 const MADE_MS = 500;
 const MADE_MOST_MS = 5_000;
-/** Consumers of former attachments that are remembered until it is sure that they are gone. */
+/** The maximum number of earlier consumers to track until their deletion is confirmed. */
 const MOST_FORMER = 16;
-/** A bucket kept on disk may be missing for so long while its server starts. */
+/** How long a file bucket may be missing while its server starts. */
 const MISSING_MS = 5_000;
 
 export interface StreamWatchInput {
@@ -86,7 +85,7 @@ async function* run(input: StreamWatchInput): AsyncGenerator<WatchEvent> {
   }
 }
 
-/** One that is not there any more is as good as removed; one that cannot be removed now is tried again. */
+/** Deletes earlier consumers. One that no longer exists counts as deleted, and a failed deletion is retried later. */
 async function removeFormer({ api, stream }: StreamWatchInput, former: Set<string>): Promise<void> {
   for (const name of [...former].slice(0, -MOST_FORMER)) former.delete(name);
   for (const name of [...former]) {
@@ -99,7 +98,7 @@ async function removeFormer({ api, stream }: StreamWatchInput, former: Set<strin
   }
 }
 
-/** A new attachment; undefined when the server is away, which passes. */
+/** Creates a new consumer. Returns undefined if the server is temporarily unavailable. */
 async function attach(
   input: StreamWatchInput,
   place: Place,
@@ -116,7 +115,7 @@ async function attach(
     const info = await streamInfo(input, end);
     const { fromRevision } = place.resume(info);
     const attachment = new Attachment(input, end);
-    // Until it is known that it holds: the answer may be lost although there is a consumer.
+    // Tracked until its creation is confirmed, because the consumer can exist even if the reply is lost.
     former.add(attachment.consumer);
     await attachment.open(fromRevision, {
       lastRevision: info.state.last_seq,
@@ -131,7 +130,7 @@ async function attach(
   }
 }
 
-/** Looks at the stream; one on disk that is missing gets some time to appear, since its server may be starting. */
+/** Fetches the stream's info. Waits a while for a missing file stream, because its server may be starting. */
 async function streamInfo(input: StreamWatchInput, end: AbortSignal): Promise<StreamInfo> {
   const { link } = input;
   const since = link.clock.monotonic();

@@ -1,4 +1,4 @@
-// Between the client's shapes and ours: headers both ways, and its errors as operating errors.
+// Converts between the NATS client's types and Troupe's: headers in both directions, and client errors to TroupeErrors.
 import { errors, type Msg, type MsgHdrs } from '@nats-io/transport-node';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Headers } from '../ports.ts';
@@ -6,8 +6,8 @@ import type { Headers } from '../ports.ts';
 const NO_HEADERS: Headers = Object.freeze({});
 
 /**
- * Headers ready for the wire. The client only ever calls `encode` on what it publishes; writing the text ourselves
- * spares it a map and a check per header, which is a third of the cost of a write.
+ * Encodes headers for publishing. The NATS client only calls `encode` on them. Writing the text directly avoids a map
+ * and a check per header, which are a third of the cost of a write.
  */
 export function toWire(headers: Headers): MsgHdrs {
   let text = 'NATS/1.0\r\n';
@@ -24,15 +24,15 @@ export function fromWire(message: Msg): Headers {
   return copy;
 }
 
-/** The status line of a message by the server itself: 503 nobody listens, 100 a heartbeat, 404, 408, 409. */
+/** The status code of a control message from the server (503 no responders, 100 heartbeat, 404, 408, 409), or 0. */
 export function statusOf(message: Msg): number {
   return message.data.length === 0 ? (message.headers?.code ?? 0) : 0;
 }
 
-/** What TLS says of a certificate that it does not accept. */
+/** Matches the TLS errors for a rejected certificate. */
 const CERTIFICATE = /certificate|self.signed|altnames|ERR_TLS_CERT/i;
 
-/** What a failed connection attempt means to the user. */
+/** Converts a failed connection attempt to an error for the user. */
 export function connectFailure(error: unknown, servers: readonly string[]): TroupeError {
   const where = servers.map(withoutSecrets).join(', ');
   if (error instanceof errors.AuthorizationError || error instanceof errors.UserAuthenticationExpiredError) {

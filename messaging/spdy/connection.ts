@@ -1,6 +1,6 @@
-// A SPDY/3.1 connection over a socket whose HTTP upgrade is done, as its client has it, who opens streams, and as its
-// server, who takes them. Of flow control it has what both Kubernetes and containerd have, namely the socket's: while
-// much waits to be read it does not listen. What is no SPDY ends the connection, never the process.
+// A SPDY/3.1 connection over an upgraded socket, as a client that opens streams or a server that accepts them. As in
+// Kubernetes and containerd, the only flow control is the socket's: reading pauses while too much data is unread.
+// Invalid data closes the connection and never crashes the process.
 import type { Duplex } from 'node:stream';
 import {
   CONTROL,
@@ -16,10 +16,10 @@ import { HeaderReader, HeaderWriter, SpdyError, type SpdyHeaders } from './heade
 import { SpdyStream, type StreamHost } from './stream.ts';
 import { Backlog } from './unread.ts';
 
-/** Streams that the other side may have open at a time: of forwarded connections, each has two. */
+/** The maximum number of streams that the peer may have open. Each forwarded connection uses two. */
 const MOST_STREAMS = 2_000;
 
-/** Takes a stream that the other side has opened. */
+/** Handles a stream that the peer has opened. */
 export type TakeStream = (stream: SpdyStream, headers: SpdyHeaders) => void;
 
 export class SpdyConnection {
@@ -36,10 +36,10 @@ export class SpdyConnection {
   private nextPing: number;
   private newestTaken = 0;
   private reason: Error | undefined;
-  /** Resolves with why the connection ended; undefined when either side closed it. */
+  /** Resolves with the error that ended the connection, or undefined if either side closed it normally. */
   readonly closed: Promise<Error | undefined>;
 
-  /** With `onStream` this is the server's side. */
+  /** With `onStream`, this is the server side. */
   constructor(socket: Duplex, head: Buffer, onStream?: TakeStream) {
     this.socket = socket;
     this.onStream = onStream;
@@ -60,7 +60,7 @@ export class SpdyConnection {
     if (head.length > 0) this.take(head);
   }
 
-  /** Opens a stream, as a client does. The names of headers are in lower case. */
+  /** Opens a stream as a client. Header names must be in lower case. */
   open(headers: SpdyHeaders): SpdyStream {
     const id = this.nextId;
     this.nextId += 2;
@@ -74,7 +74,7 @@ export class SpdyConnection {
     return stream;
   }
 
-  /** Asks the other side to say something. */
+  /** Sends a PING, which the peer must echo. */
   ping(): void {
     if (!this.socket.destroyed) this.socket.write(pingFrame(this.nextPing));
     this.nextPing = (this.nextPing + 2) % 2 ** 31;
@@ -109,7 +109,7 @@ export class SpdyConnection {
 
   private control(type: number, isLast: boolean, body: Buffer): void {
     if (type === CONTROL.ping) {
-      // One of the other side comes back as it is; one of this side has come back.
+      // Echo the peer's pings. A ping with this side's parity is the reply to our own.
       const isOwn = body.length === 4 && body.readUInt32BE(0) % 2 === this.nextPing % 2;
       if (body.length === 4 && !isOwn) this.socket.write(controlFrame(type, body));
       return;
@@ -128,14 +128,14 @@ export class SpdyConnection {
     }
   }
 
-  /** The other side opens a stream. */
+  /** Handles a SYN_STREAM frame from the peer. */
   private taken(isLast: boolean, body: Buffer): void {
     if (!this.onStream) throw new SpdyError('the server tried to open a stream');
     if (body.length < 10) throw new SpdyError('a SYN_STREAM frame is truncated');
     const id = body.readUInt32BE(0) & 0x7fff_ffff;
     if (id % 2 === 0 || id <= this.newestTaken) throw new SpdyError(`invalid stream ID ${id}`);
     this.newestTaken = id;
-    // Read in any case: the next block is compressed with what stands in this one.
+    // Always read the headers, because the next block is compressed against this one.
     const headers = this.headersIn.read(body.subarray(10));
     if (this.streams.size >= MOST_STREAMS) {
       this.socket.write(resetFrame(id));

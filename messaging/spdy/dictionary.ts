@@ -1,5 +1,5 @@
-// The text that SPDY/3 has both sides know before the first header: zlib finds its words there. The words with their
-// lengths come first, then what is common in values, without any.
+// The preset zlib dictionary for SPDY/3 header compression: length-prefixed header names first, then common values
+// without lengths.
 
 const WORDS = [
   'options head post put delete trace accept accept-charset accept-encoding accept-language accept-ranges age allow',

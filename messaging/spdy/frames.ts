@@ -1,6 +1,6 @@
-// SPDY/3.1 on the wire, as far as streams into containers need it: writes frames, and reads them from bytes that come
-// cut anywhere. Pure. What the other side sends is not trusted: a control frame is read only up to a bound, the bytes
-// of a data frame are passed on as they come, and what is no frame is an error.
+// Encodes and decodes the SPDY/3.1 frames that container streams need. It does no I/O, and input can be split at any
+// point. The peer is not trusted: control frames have a size limit, data frames are passed on without buffering, and
+// invalid data is an error.
 import { SpdyError } from './headers.ts';
 
 export const CONTROL = { synStream: 1, synReply: 2, reset: 3, settings: 4, ping: 6, goAway: 7 } as const;
@@ -10,7 +10,7 @@ const HEAD_BYTES = 8;
 const LONGEST_CONTROL_BYTES = 64 * 1024;
 
 export type SpdyFrame =
-  /** `isLast`: nothing more comes in this stream. A frame may come in several of these. */
+  /** `isLast` marks the end of the stream. One data frame on the wire can be delivered in several parts. */
   | { readonly kind: 'data'; readonly stream: number; readonly bytes: Uint8Array; readonly isLast: boolean }
   | { readonly kind: 'control'; readonly type: number; readonly isLast: boolean; readonly body: Buffer };
 
@@ -21,14 +21,14 @@ export function dataFrame(stream: number, bytes: Uint8Array, isLast: boolean): B
   return bytes.length === 0 ? head : Buffer.concat([head, bytes]);
 }
 
-/** Opens a stream; `block` as {@link HeaderWriter} makes it. */
+/** A SYN_STREAM frame, which opens a stream. `block` comes from {@link HeaderWriter}. */
 export function openFrame(stream: number, block: Buffer): Buffer {
   const ids = Buffer.alloc(10);
   ids.writeUInt32BE(stream, 0);
   return controlFrame(CONTROL.synStream, Buffer.concat([ids, block]));
 }
 
-/** Takes a stream that the other side has opened. */
+/** A SYN_REPLY frame, which accepts a stream that the peer has opened. */
 export function replyFrame(stream: number, block: Buffer): Buffer {
   return controlFrame(CONTROL.synReply, Buffer.concat([uint32(stream), block]));
 }
@@ -37,7 +37,7 @@ export function pingFrame(id: number): Buffer {
   return controlFrame(CONTROL.ping, uint32(id));
 }
 
-/** Ends a stream in both directions. */
+/** A RST_STREAM frame, which ends a stream in both directions. */
 export function resetFrame(stream: number): Buffer {
   const cancel = 5;
   return controlFrame(CONTROL.reset, Buffer.concat([uint32(stream), uint32(cancel)]));
@@ -57,13 +57,13 @@ function uint32(value: number): Buffer {
   return bytes;
 }
 
-/** Finds the frames in what comes. Holds at most one control frame. */
+/** Parses frames from incoming bytes. Buffers at most one control frame. */
 export class FrameReader {
   private rest: Buffer = Buffer.alloc(0);
-  /** The data frame that is being read, and how much of it is still to come. */
+  /** The data frame that is being read, and its remaining bytes. */
   private data: { readonly stream: number; readonly isLast: boolean; left: number } | undefined;
 
-  /** Errors: {@link SpdyError}; after it nothing more can be read. */
+  /** Errors: {@link SpdyError}, after which the reader is unusable. */
   take(piece: Buffer): SpdyFrame[] {
     const frames: SpdyFrame[] = [];
     let bytes = this.rest.length === 0 ? piece : Buffer.concat([this.rest, piece]);
@@ -97,7 +97,7 @@ export class FrameReader {
       frames.push({ kind: 'control', type: first & 0xffff, isLast, body });
       bytes = bytes.subarray(HEAD_BYTES + length);
     }
-    // A copy, so that a few bytes do not keep a large piece alive.
+    // Copied, so that a few bytes do not keep a large chunk alive.
     this.rest = Buffer.from(bytes);
     return frames;
   }

@@ -1,13 +1,13 @@
-// Header blocks of SPDY/3: names and values with their lengths, in one deflate stream for each direction of a
-// connection. Blocks go out stored, which every inflater takes: nothing is compressed, and of the dictionary both sides
-// must name only the checksum is needed. Each block that comes ends on a whole byte, so that it can be inflated by
-// itself: what was inflated before it is its dictionary.
+// SPDY/3 header blocks: length-prefixed names and values, in one deflate stream per direction of a connection. Outgoing
+// blocks are stored uncompressed, which every inflater accepts, so only the checksum of the shared dictionary is
+// needed. Each incoming block ends on a byte boundary, so it can be inflated separately, with the previous output as
+// its dictionary.
 import { constants, inflateRawSync } from 'node:zlib';
 import { DICTIONARY } from './dictionary.ts';
 
-/** zlib's head: deflate with a 32 KiB window and a preset dictionary, then the checksum of SPDY/3's dictionary. */
+/** The zlib header: deflate with a 32 KiB window and a preset dictionary, then the checksum of SPDY/3's dictionary. */
 const ZLIB_HEAD = Buffer.from([0x78, 0xbb, 0xe3, 0xc6, 0xa7, 0xc2]);
-/** An empty stored block: makes the reader hand out what it has. */
+/** An empty stored block, which makes the peer's inflater flush its output. */
 const FLUSH = Buffer.from([0, 0, 0, 0xff, 0xff]);
 const WINDOW_BYTES = 32 * 1024;
 const LONGEST_BLOCK_BYTES = 64 * 1024;
@@ -19,7 +19,7 @@ export class SpdyError extends Error {
   override readonly name = 'SpdyError';
 }
 
-/** The blocks of one direction, as they are sent. */
+/** Encodes the outgoing header blocks of a connection. */
 export class HeaderWriter {
   private isFirst = true;
 
@@ -30,12 +30,12 @@ export class HeaderWriter {
   }
 }
 
-/** The blocks of one direction, as they come. Each must be read, in order. */
+/** Decodes the incoming header blocks of a connection. Every block must be read, in order. */
 export class HeaderReader {
   private before: Buffer = DICTIONARY;
   private isFirst = true;
 
-  /** Errors: {@link SpdyError}; after it nothing more can be read. */
+  /** Errors: {@link SpdyError}, after which the reader is unusable. */
   read(block: Buffer): SpdyHeaders {
     let bytes = block;
     if (this.isFirst) {

@@ -1,13 +1,13 @@
-// One stream of a SPDY connection: bytes both ways, each way closed by itself. What has come and is not read counts
-// against the connection, which stops listening to its socket until it is.
+// One bidirectional stream of a SPDY connection. Each direction closes separately. Unread data counts toward the
+// connection's backlog, which pauses the socket until the data is read.
 import { type Backlog, Unread } from './unread.ts';
 
-/** What a stream needs of its connection. */
+/** The operations that a stream needs from its connection. */
 export interface StreamHost {
   readonly backlog: Backlog;
-  /** Resolves when the socket takes more. */
+  /** Resolves when the socket can accept more data. */
   send(stream: number, bytes: Uint8Array, isLast: boolean): Promise<void>;
-  /** Neither side says anything more. */
+  /** Called when both sides have closed the stream. */
   closed(stream: number): void;
   reset(stream: SpdyStream): void;
 }
@@ -16,7 +16,7 @@ const PIECE_BYTES = 32 * 1024;
 
 export class SpdyStream implements AsyncIterable<Uint8Array> {
   readonly id: number;
-  /** Aborted when the stream was cut off: by a reset, or with its connection. */
+  /** Aborted when the stream is reset or its connection closes. */
   readonly cut: AbortSignal;
   private readonly host: StreamHost;
   private readonly incoming: Unread;
@@ -37,7 +37,7 @@ export class SpdyStream implements AsyncIterable<Uint8Array> {
     this.before = this.replied;
   }
 
-  /** In the order of the calls; resolves when more can be taken. What nobody takes any more is dropped. */
+  /** Writes in call order, and resolves when more can be written. Data for a closed stream is dropped. */
   write(bytes: Uint8Array): Promise<void> {
     return this.inOrder(async () => {
       for (let at = 0; at < bytes.length && this.canSend; at += PIECE_BYTES) {
@@ -46,7 +46,7 @@ export class SpdyStream implements AsyncIterable<Uint8Array> {
     });
   }
 
-  /** Nothing more is written; what comes can still be read. */
+  /** Half-closes the stream. Incoming data can still be read. */
   end(): Promise<void> {
     return this.inOrder(async () => {
       if (!this.canSend) return;
@@ -60,18 +60,18 @@ export class SpdyStream implements AsyncIterable<Uint8Array> {
     return this.incoming[Symbol.asyncIterator]();
   }
 
-  /** What comes is dropped from now on. */
+  /** Discards all further incoming data. */
   ignore(): void {
     this.incoming.ignore();
   }
 
-  /** Ends it at once in both directions. */
+  /** Ends the stream immediately in both directions. */
   reset(): void {
     this.ignore();
     this.host.reset(this);
   }
 
-  /** The other side has taken the stream. */
+  /** Called when the peer has accepted the stream. */
   reply(): void {
     this.onReply();
   }
@@ -82,7 +82,7 @@ export class SpdyStream implements AsyncIterable<Uint8Array> {
     this.look();
   }
 
-  /** The stream or its connection is over. */
+  /** Called when the stream is reset or its connection closes. */
   finish(): void {
     this.cutting.abort();
     this.incoming.end();

@@ -1,16 +1,16 @@
-// What has come and waits for its reader, and the stop to what brings more while that is much.
+// Buffers received bytes for a reader, and applies backpressure to their source while too much is unread.
 
-/** Unread bytes at which the source is stopped, and at which it goes on. */
+/** The numbers of unread bytes at which the source is paused and resumed. */
 const PAUSE_BYTES = 256 * 1024;
 const RESUME_BYTES = 128 * 1024;
 
-/** Where bytes come from: a socket, or what is like one. */
+/** A pausable source of bytes, such as a socket. */
 export interface Source {
   pause(): unknown;
   resume(): unknown;
 }
 
-/** All that is unread of one source. */
+/** Counts the unread bytes of one source across all its queues, and pauses or resumes the source. */
 export class Backlog {
   private readonly source: Source;
   private waitingBytes = 0;
@@ -20,7 +20,7 @@ export class Backlog {
     this.source = source;
   }
 
-  /** So many bytes more, or fewer, wait to be read. */
+  /** Adjusts the count of unread bytes by a positive or negative amount. */
   change(bytes: number): void {
     this.waitingBytes += bytes;
     if (!this.isStopped && this.waitingBytes >= PAUSE_BYTES) {
@@ -33,13 +33,13 @@ export class Backlog {
   }
 }
 
-/** Bytes in the order they came, for one reader. */
+/** A FIFO queue of byte chunks with a single reader. */
 export class Unread implements AsyncIterable<Uint8Array> {
   private readonly backlog: Backlog;
   private pieces: Uint8Array[] = [];
   private wake: (() => void) | undefined;
   private isOver = false;
-  /** Nobody will read what comes. */
+  /** True once the reader has stopped, so that incoming data is dropped. */
   private isIgnored = false;
 
   constructor(backlog: Backlog) {
@@ -57,13 +57,13 @@ export class Unread implements AsyncIterable<Uint8Array> {
     this.wake?.();
   }
 
-  /** Nothing more comes; what is here can still be read. */
+  /** Marks the end of the input. Buffered data can still be read. */
   end(): void {
     this.isOver = true;
     this.wake?.();
   }
 
-  /** What is here and what comes is dropped. */
+  /** Drops buffered data and all further input. */
   ignore(): void {
     this.isIgnored = true;
     for (const piece of this.pieces) this.backlog.change(-piece.length);

@@ -1,6 +1,5 @@
-// The channels of each kind of stream, by the side that sends in them. The client opens, the node accepts.
+// The channels of each kind of stream, by direction. The client opens a stream, and the node accepts it.
 
-/** What a client reads is what a node writes. */
 interface Channels {
   /** From the client. */
   readonly up: readonly string[];
@@ -10,7 +9,7 @@ interface Channels {
 
 export const STREAM_CHANNELS = {
   logs: { up: [], down: ['log'] },
-  /** `resize` carries `{"columns":80,"rows":24}` as JSON, one message each. */
+  /** Each message on `resize` is one JSON object, such as `{"columns":80,"rows":24}`. */
   exec: { up: ['stdin', 'resize'], down: ['stdout', 'stderr'] },
   attach: { up: ['stdin', 'resize'], down: ['stdout', 'stderr'] },
   portforward: { up: ['data'], down: ['data'] },

@@ -1,11 +1,11 @@
-// How the two ends of a stream come to be: one opens it with a request, the other accepts that request. Whoever
-// stands between them, such as the door, passes the request on with its reply subject and hears nothing more.
+// The handshake of a stream: one side opens it with a request, and the other accepts that request. An intermediary,
+// such as the NATS API, forwards the request with its reply subject and sees no further messages.
 //
-// A node may answer only a little, and only soon, on the reply subject of a request, and may not listen to anybody's
-// inbox. So the two sides meet: the accepting side greets with a name, below which it has a subject to be spoken to
-// on and one to speak on; the opening side listens to the one, speaks on the other, and only then comes what must
-// arrive in order. Each repeats itself until it hears the other. Whoever asks without Troupe's client, such as `nats
-// req`, gets everything on the reply subject, for as long as its node may answer there.
+// A node may send only a few replies, for a short time, on the reply subject of a request, and may not subscribe to
+// other users' inboxes. So the two sides switch to a rendezvous. The accepting side announces an ID, from which both
+// derive one subject for each direction. The opening side subscribes to one and publishes on the other, and only then
+// are sequenced messages sent. Each side repeats its message until the other responds. A client other than Troupe's,
+// such as `nats req`, receives everything on the reply subject, for as long as the node may reply there.
 import { TroupeError } from '../../schemas/errors.ts';
 import { HEADER } from '../envelope.ts';
 import type { Bus, Clock, Headers, Message, Subscription } from '../ports.ts';
@@ -14,7 +14,7 @@ import { toMessage } from './frame.ts';
 import { STREAM_LIMITS, type StreamLimits } from './limits.ts';
 import { ByteStream } from './stream.ts';
 
-/** In an opening: this side will come to a meeting. */
+/** The header value with which an opening request asks for a rendezvous. */
 export const WANTED = 'meet';
 
 export interface OpenOptions {
@@ -23,19 +23,19 @@ export interface OpenOptions {
   readonly subject: string;
   readonly data: Uint8Array;
   readonly headers?: Headers;
-  /** Channels the other side sends in, and those this side does. */
+  /** The channels on which the peer sends, and those on which this side sends. */
   readonly incoming: readonly string[];
   readonly outgoing: readonly string[];
-  /** How the other side is called in errors. */
+  /** The name of the peer in error messages. */
   readonly peer: string;
   readonly limits?: Partial<StreamLimits>;
-  /** Leaves the stream. */
+  /** Cancels the stream. */
   readonly signal?: AbortSignal;
 }
 
 /**
- * Opens a stream; resolves when the other side is ready. Errors: what it refuses with; `UNAVAILABLE` when nobody
- * listens, `TIMEOUT` when nobody answers.
+ * Opens a stream, and resolves when the peer is ready. Errors: the peer's rejection; `UNAVAILABLE` if there are no
+ * responders, `TIMEOUT` if none replies.
  */
 export async function openStream(options: OpenOptions): Promise<ByteStream> {
   const { bus, clock, subject, data, peer, incoming, outgoing, signal } = options;
@@ -83,7 +83,7 @@ export async function openStream(options: OpenOptions): Promise<ByteStream> {
     signal?.removeEventListener('abort', leave);
     opposite?.unsubscribe();
     if (!isLeft || opposite || stream.isOpen || bus.status !== 'connected') return close();
-    // Left before the other side was met: it is told when it greets, should it ever.
+    // Cancelled before the rendezvous: keep listening for a while, to send an end frame if the peer still responds.
     const timer = clock.after(limits.openMs, close);
     const stopStatus = bus.onStatus(close);
     stopWaiting = () => {
@@ -96,7 +96,7 @@ export async function openStream(options: OpenOptions): Promise<ByteStream> {
   return stream;
 }
 
-/** The other side has come when nobody waits for it any more. */
+/** Ends a stream whose peer responded after this side had cancelled it. */
 function turnAway(bus: Bus, up: string, close: () => void): void {
   const { data, headers } = toMessage({ type: 'end', sequence: 1, end: 'ok', result: undefined });
   bus.publish(up, data, headers);
@@ -104,13 +104,13 @@ function turnAway(bus: Bus, up: string, close: () => void): void {
 }
 
 export interface AcceptOptions extends Omit<OpenOptions, 'subject' | 'data' | 'headers'> {
-  /** Names a place where this side may be spoken to and speak; absent: `<reply>.in` and the reply subject. */
+  /** The ID of this side's rendezvous. Without it, the stream uses `<reply>.in` and the reply subject. */
   readonly meeting?: { readonly node: string; readonly token: string };
 }
 
 /**
- * The other end, for a request that wants a stream. Call {@link ByteStream.accept} when ready, or
- * {@link ByteStream.fail} to refuse. Undefined when the request has no reply subject.
+ * Creates the accepting end for a stream request. Call {@link ByteStream.accept} when ready, or {@link ByteStream.fail}
+ * to reject it. Returns undefined if the request has no reply subject.
  */
 export function acceptStream(message: Message, options: AcceptOptions): ByteStream | undefined {
   const { bus, clock, incoming, outgoing, peer, signal, meeting: own } = options;
@@ -120,7 +120,7 @@ export function acceptStream(message: Message, options: AcceptOptions): ByteStre
   const meeting = meetingOf(message.subject, text);
   const limits = { ...STREAM_LIMITS, ...options.limits };
   const asked = Number(headers[HEADER.window] ?? Number.NaN);
-  // What is under way costs this side too, whatever the other one says that it can take.
+  // Data in flight also uses memory on this side, so the window that the peer requests is capped.
   const mostBytes = Math.max(limits.windowBytes, STREAM_LIMITS.windowBytes);
   const windowBytes = Number.isSafeInteger(asked) && asked > 0 ? Math.min(asked, mostBytes) : mostBytes;
   const isWanted = meeting !== undefined && headers[HEADER.meeting] === WANTED;

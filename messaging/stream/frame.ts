@@ -1,24 +1,24 @@
-// What one message of a stream says, and how its headers spell it. Pure: reads and writes headers, keeps nothing.
-// Numbered messages change something and must all arrive, in order; the others repeat what is, and may be lost.
+// The frames of a stream, and their encoding in message headers. Sequenced frames change state and must all arrive in
+// order. The others only repeat the current state and may be lost.
 import { TroupeError } from '../../schemas/errors.ts';
 import { decode, encode, HEADER } from '../envelope.ts';
 import type { Headers, Message } from '../ports.ts';
 
 export type Frame =
-  /** The accepting side is ready; `windowBytes` is what each of its channels takes unread. */
+  /** The accepting side is ready. `windowBytes` is the flow-control window of each of its channels. */
   | { readonly type: 'accept'; readonly sequence: number; readonly windowBytes: number }
   | {
       readonly type: 'bytes';
       readonly sequence: number;
       readonly channel: string;
       readonly bytes: Uint8Array;
-      /** Nothing more comes in this channel. */
+      /** True if this is the last frame of the channel. */
       readonly isLast: boolean;
     }
-  /** So many bytes of the channel have been read since the stream began. `last`: the newest number sent. */
+  /** Reports the total bytes read from the channel. `last` is the last sequence number sent. */
   | { readonly type: 'credit'; readonly last: number; readonly channel: string; readonly readBytes: number }
   | { readonly type: 'alive'; readonly last: number }
-  /** `sequence` is 0 when somebody refuses in the other side's place. `end` is `ok` or a Status as JSON. */
+  /** `sequence` is 0 if an intermediary rejects the stream on the peer's behalf. `end` is `ok` or a Status as JSON. */
   | { readonly type: 'end'; readonly sequence: number; readonly end: string; readonly result: unknown };
 
 const NOTHING = new Uint8Array(0);
@@ -51,7 +51,7 @@ function message(fields: Partial<Record<Field, string | number>>, data: Uint8Arr
   return { data, headers };
 }
 
-/** Errors: `BAD_REQUEST` for what is no message of a stream. */
+/** Errors: `BAD_REQUEST` if the message is not a valid frame. */
 export function toFrame({ data, headers }: Pick<Message, 'data' | 'headers'>): Frame {
   const end = headers[HEADER.end];
   const channel = headers[HEADER.channel];

@@ -1,5 +1,5 @@
-// What has come in one channel and has not been read. It holds at most the window: a sender that heeds the credit it is
-// given cannot fill it, and one that does not is found out.
+// The receive buffer of one channel. It holds at most one window: a sender that respects its credit cannot overflow it,
+// and one that does not causes an error.
 import { TroupeError } from '../../schemas/errors.ts';
 
 export class Incoming {
@@ -23,7 +23,7 @@ export class Incoming {
     return this.#isClosed;
   }
 
-  /** Errors: `BAD_REQUEST` when it is more than was granted, or comes after the end. */
+  /** Errors: `BAD_REQUEST` if the data exceeds the credit, or arrives after the channel was closed. */
   add(bytes: Uint8Array, isLast: boolean): void {
     if (this.#isClosed) throw new TroupeError('BAD_REQUEST', 'received data on a closed channel');
     if (this.#waitingBytes + bytes.length > this.#windowBytes) {
@@ -35,7 +35,7 @@ export class Incoming {
     this.#wake?.();
   }
 
-  /** Nothing more comes. What is here can still be read; then reading ends, or throws `failure`. */
+  /** Ends the input. Buffered data can still be read, and then reading ends or throws `failure`. */
   finish(failure: TroupeError | undefined): void {
     this.#failure ??= this.#isClosed ? undefined : failure;
     this.#isClosed = true;
@@ -51,7 +51,7 @@ export class Incoming {
       if (next) {
         this.#waitingBytes -= next.length;
         yield next;
-        // Only when the reader comes back has it done with these bytes.
+        // Credit is granted only when the reader requests more, because it has then finished with these bytes.
         this.#credit(next.length);
       } else if (this.#isClosed) {
         if (this.#failure) throw this.#failure;
@@ -65,7 +65,7 @@ export class Incoming {
     }
   }
 
-  /** Told in quarters of the window, not for every piece. */
+  /** Sends credit once per quarter of the window, not for every chunk. */
   #credit(bytes: number): void {
     this.#readBytes += bytes;
     if (this.#isClosed || this.#readBytes - this.#creditedBytes < this.#windowBytes / 4) return;

@@ -1,15 +1,17 @@
-// The bounds of streams, each with its unit and its reason.
+// The limits of streams, each with its unit and its reason.
 
 export interface StreamLimits {
-  /** Bytes of one channel that may be under way or unread: what a slow reader costs each side at most. */
+  /**
+   * The bytes per channel that may be in flight or unread. This bounds the memory that a slow reader costs each side.
+   */
   readonly windowBytes: number;
-  /** Bytes in one message, below any `max_payload` in use. */
+  /** The maximum bytes per message, below any `max_payload` in use. */
   readonly pieceBytes: number;
-  /** Each side says at least so often that it is there… */
+  /** The interval at which each side sends a keepalive. */
   readonly keepAliveMs: number;
-  /** …and after so long without a word the other one is gone. */
+  /** The peer is considered dead after this long without a message. */
   readonly silenceMs: number;
-  /** From the opening to the first word of the other side. */
+  /** The time to wait for the peer's first message after opening the stream. */
   readonly openMs: number;
 }
 

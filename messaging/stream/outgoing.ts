@@ -1,4 +1,4 @@
-// One channel's way out: cuts into pieces, and waits while the other side has not read enough of what it was sent.
+// The sending side of one channel. It splits writes into chunks, and waits while the peer's window is full.
 import { TroupeError } from '../../schemas/errors.ts';
 
 export interface OutgoingOptions {
@@ -15,20 +15,20 @@ export class Outgoing {
   #failure: TroupeError | undefined;
   #hasStopped = false;
   #wake: (() => void) | undefined;
-  /** Writes come one after the other, however many are asked for at once. */
+  /** Serializes concurrent writes. */
   #before: Promise<void> = Promise.resolve();
 
   constructor(options: OutgoingOptions) {
     this.#options = options;
   }
 
-  /** What the other side takes unread. */
+  /** Sets the peer's flow-control window. */
   open(windowBytes: number): void {
     this.#windowBytes = windowBytes;
     this.grant(0);
   }
 
-  /** So much has been read in all. */
+  /** Grants credit, given the total bytes that the peer has read. */
   grant(readBytes: number): void {
     this.#grantedBytes = Math.max(
       this.#grantedBytes,
@@ -43,7 +43,7 @@ export class Outgoing {
     return done;
   }
 
-  /** After what is being written. */
+  /** Closes the channel after the pending writes. */
   close(): Promise<void> {
     const done = this.#before.then(() => {
       if (this.#isClosed || this.#hasStopped) return;
@@ -54,12 +54,12 @@ export class Outgoing {
     return done;
   }
 
-  /** Resolves when all that was asked for has been sent. */
+  /** Resolves when all pending writes have been sent. */
   settled(): Promise<void> {
     return this.#before;
   }
 
-  /** Nothing can be sent any more; writing throws `failure`, or does nothing. */
+  /** Stops sending. Further writes throw `failure`, or do nothing if there is none. */
   finish(failure: TroupeError | undefined): void {
     this.#hasStopped = true;
     this.#failure ??= failure;

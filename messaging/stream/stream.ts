@@ -1,8 +1,7 @@
-// One end of a stream: bytes in named channels, both ways, over two NATS subjects (see ends.ts for which). NATS may
-// lose what it carries, so each direction is numbered: a doubled message is dropped, a missing one ends the stream
-// with STREAM_BROKEN and never goes unseen. No side sends more of a channel than the other has room for, so that a
-// slow reader costs a window and holds up nobody else; each side says every few seconds that it lives, so that
-// whatever a stream holds is set free soon after the other side has died.
+// One end of a stream: bytes in named channels, in both directions, over two NATS subjects (see ends.ts). NATS can lose
+// messages, so each direction has sequence numbers: a duplicate is dropped, and a gap ends the stream with
+// STREAM_BROKEN. Each channel has credit-based flow control, so a slow reader costs one window and blocks no other
+// stream. Both sides send keepalives, so a stream's resources are released soon after its peer dies.
 import { fromStatus, isStatus, TroupeError } from '../../schemas/errors.ts';
 import { asTroupeError, statusOf } from '../envelope.ts';
 import type { Bus, Clock, Headers, Message, Timer } from '../ports.ts';
@@ -15,20 +14,20 @@ export interface StreamSettings {
   readonly bus: Bus;
   readonly clock: Clock;
   readonly limits: StreamLimits;
-  /** The subject of the other side, until {@link ByteStream.meet} names another. */
+  /** The peer's subject, until {@link ByteStream.meet} sets another. */
   readonly target: string;
-  /** Headers of each message until then. With them nothing that must arrive in order is sent before. */
+  /** Headers added to each message until the rendezvous. If they are set, sequenced frames wait for it. */
   readonly greeting?: Headers;
-  /** Channels in which the other side sends, and those in which this side does. */
+  /** The channels on which the peer sends, and those on which this side sends. */
   readonly incoming: readonly string[];
   readonly outgoing: readonly string[];
-  /** What the other side takes unread, when it has said so already. */
+  /** The peer's flow-control window, if it is already known. */
   readonly windowBytes?: number;
-  /** How the other side is called in errors. */
+  /** The name of the peer in error messages. */
   readonly peer: string;
 }
 
-/** A message's own headers, generously. */
+/** A generous allowance for a message's headers. */
 const HEADER_BYTES = 1_024;
 
 export class ByteStream {
@@ -37,7 +36,7 @@ export class ByteStream {
   readonly #outgoing = new Map<string, Outgoing>();
   readonly #over = new AbortController();
   readonly #timer: { current: Timer | undefined } = { current: undefined };
-  /** Resolves with what the other side ended with; rejects with why it ended badly. */
+  /** Resolves with the peer's result, or rejects with the error that ended the stream. */
   readonly done: Promise<unknown>;
   /** Resolves when the accepting side is ready. */
   readonly opened: Promise<void>;
@@ -93,12 +92,12 @@ export class ByteStream {
     this.#beat();
   }
 
-  /** Aborted when the stream is over, for whatever reason. */
+  /** Aborted when the stream ends for any reason. */
   get signal(): AbortSignal {
     return this.#over.signal;
   }
 
-  /** The other side is met: it is spoken to on this subject from now on. */
+  /** Completes the rendezvous: all further messages go to this subject. */
   meet(target: string): void {
     if (this.#isMet && this.#target === target) return;
     this.#target = target;
@@ -111,7 +110,7 @@ export class ByteStream {
     this.#onMet();
   }
 
-  /** Says that this side is there. */
+  /** Sends a keepalive frame immediately. */
   greet(): void {
     this.#say({ type: 'alive', last: this.#sent });
   }
@@ -121,29 +120,29 @@ export class ByteStream {
     return this.#isOpen;
   }
 
-  /** Says that this side is ready: the first thing an accepting side sends. */
+  /** Signals that this side is ready. It is the first sequenced frame of the accepting side. */
   accept(): void {
     this.#isAccepted = true;
     if (!this.#isMet) return;
     this.#number({ type: 'accept', sequence: 0, windowBytes: this.#settings.limits.windowBytes });
   }
 
-  /** Resolves when the window has taken all. Errors: why the stream ended; nothing when it ended well. */
+  /** Resolves when the window has accepted all the bytes. Errors: the error that ended the stream, if any. */
   write(channel: string, bytes: Uint8Array): Promise<void> {
     return this.#outgoing.get(channel)!.write(bytes);
   }
 
-  /** Nothing more will be written in this channel. */
+  /** Half-closes a channel, after its pending writes. */
   closeChannel(channel: string): Promise<void> {
     return this.#outgoing.get(channel)!.close();
   }
 
-  /** What comes in a channel, to its end. Errors: why the stream ended before that. Can be read once. */
+  /** Yields a channel's data until it closes. Can be read once. Errors: the error that ended the stream before that. */
   read(channel: string): AsyncGenerator<Uint8Array> {
     return this.#incoming.get(channel)!.read();
   }
 
-  /** Ends it well, after all that was written. */
+  /** Ends the stream successfully, after all pending writes. */
   async end(result?: unknown): Promise<void> {
     await Promise.race([this.#met, this.done]);
     await Promise.all([...this.#outgoing.values()].map((each) => each.settled()));
@@ -152,14 +151,14 @@ export class ByteStream {
     this.#finish(undefined, undefined);
   }
 
-  /** This side wants no more of it: ends it at once. */
+  /** Ends the stream immediately, without an error. */
   leave(): void {
     if (this.signal.aborted) return;
     this.#number({ type: 'end', sequence: 0, end: 'ok', result: undefined });
     this.#finish(undefined, undefined);
   }
 
-  /** Ends it at once, and tells the other side why. */
+  /** Ends the stream immediately, and sends the error to the peer. */
   fail(reason: unknown): void {
     if (this.signal.aborted) return;
     const error = asTroupeError(reason);
@@ -167,7 +166,7 @@ export class ByteStream {
     this.#finish(error, undefined);
   }
 
-  /** The way to the other side is gone. */
+  /** Ends the stream because the peer is unreachable. */
   lost(error: TroupeError): void {
     const text = this.#isOpen ? 'the connection to NATS was lost in the middle of the stream' : error.message;
     this.#finish(this.#isOpen ? broken(text) : error, undefined);
@@ -233,7 +232,7 @@ export class ByteStream {
     this.#over.abort();
   }
 
-  /** Says that this side lives, and looks whether the other one does. */
+  /** Periodically sends a keepalive, and fails the stream if the peer has been silent for too long. */
   #beat(): void {
     const { clock, limits, peer } = this.#settings;
     this.#timer.current = clock.after(limits.keepAliveMs, () => {
@@ -251,7 +250,7 @@ export class ByteStream {
 
   #number(frame: Extract<Frame, { sequence: number }>): void {
     if (this.signal.aborted) return;
-    // Unmet, all that is said of these is a refusal, which has no number.
+    // Before the rendezvous, the only such frame is a rejection, which has no sequence number.
     if (this.#isMet) this.#sent += 1;
     this.#say({ ...frame, sequence: this.#sent });
   }
@@ -267,7 +266,7 @@ export class ByteStream {
   }
 }
 
-/** The error that the other side ended with. */
+/** Parses the error with which the peer ended the stream. */
 function failureOf(end: string): TroupeError {
   let status: unknown;
   try {

@@ -1,7 +1,7 @@
-// The machine's own time behind the Clock port.
+// The Clock port over the system clock and Node's timers.
 import type { Clock, Timer } from '../ports.ts';
 
-/** Node's timers take no more; longer waits are made of several. */
+/** Node's timers have a maximum delay, so a longer wait is split into several timers. */
 const LONGEST_MS = 2_000_000_000;
 
 export interface SystemClockOptions {
@@ -44,8 +44,8 @@ function arm(ms: number, run: () => void, background: boolean): Timer {
 }
 
 /**
- * A turn of the event loop rather than a millisecond, which is what a timer of 0 would take. It keeps the process for
- * that one turn, in the background, too: else it would wait until something else happens.
+ * Runs on the next turn of the event loop, because a timer of 0 takes a millisecond. It keeps the process alive for
+ * that turn even for a background clock: an unreferenced immediate would wait for another event.
  */
 function soon(run: () => void): Timer {
   const immediate = setImmediate(run);

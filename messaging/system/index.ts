@@ -1,4 +1,4 @@
-// The real machine's time, chance and trace.
+// The system adapters of the Clock, Random and Trace ports.
 export { type SystemClockOptions, systemClock } from './clock.ts';
 export { ownFile } from './own-files.ts';
 export { systemRandom } from './random.ts';

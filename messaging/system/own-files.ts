@@ -1,12 +1,12 @@
-// Where the files of this program lie that are no modules: protocols, tables, examples. It runs from its sources,
-// compiled, or bundled, each at another depth.
+// Locates the package's data files, such as protocol definitions, tables and examples. The code runs from source,
+// compiled or bundled, each at a different directory depth.
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 
 /**
- * The path of such a file, which `path` names as it lies in the sources.
- * @throws SETUP when it is missing
+ * Returns the absolute path of a data file, given its path in the source tree.
+ * @throws SETUP if the file is missing
  */
 export function ownFile(path: string): string {
   for (let at = import.meta.dirname; ; at = dirname(at)) {

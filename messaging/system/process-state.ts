@@ -1,5 +1,5 @@
-// Whether a Linux process still holds its resources. The command line does not tell: the kernel clears it before
-// it closes the process's sockets, devices and file locks, and it is also empty for a moment during exec.
+// Checks whether a Linux process still holds its resources. Its command line is not a reliable sign: the kernel clears
+// it before it closes the process's sockets, devices and file locks, and it is also briefly empty during exec.
 import { readFileSync } from 'node:fs';
 
 /** PF_EXITING in the flags of /proc/PID/stat. The kernel sets it before it clears the command line. */

@@ -1,4 +1,4 @@
-// Chance from the operating system behind the Random port; good enough for secrets.
+// The Random port over the operating system's generator. Suitable for secrets.
 import { randomInt, randomUUID } from 'node:crypto';
 import type { Random } from '../ports.ts';
 
@@ -15,7 +15,7 @@ export function systemRandom(): Random {
       for (let index = 0; index < length; index += 1) text += LETTERS[randomInt(LETTERS.length)];
       return text;
     },
-    // What the system draws is unrelated anyway.
+    // The system's values are already independent, so a fork needs no state of its own.
     fork: () => random,
   };
   return random;

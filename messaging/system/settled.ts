@@ -1,6 +1,6 @@
-// The one thing a simulated clock must ask of the real machine: that all promises which can go on have gone on.
+// Lets a simulated clock wait until all pending promise callbacks have run.
 
-/** Resolves after every promise that could continue has done so: Node empties its queue of them before a turn ends. */
+/** Resolves on the next turn of the event loop, after Node has drained its microtask queue. */
 export function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,4 +1,4 @@
-// The trace as lines of JSON on a stream handed in from outside, and the trace that says nothing.
+// Adapters of the Trace port: one that writes JSON lines to a sink, and one that discards everything.
 import type { Clock, Trace, TraceLevel } from '../ports.ts';
 
 const ORDER: Record<TraceLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
@@ -10,12 +10,12 @@ export interface LineSink {
 export interface JsonTraceOptions {
   readonly sink: LineSink;
   readonly clock: Clock;
-  /** Lines below it are left out. Default `info`. */
+  /** The minimum level to log. Default `info`. */
   readonly level?: TraceLevel;
   readonly fields?: Record<string, unknown>;
 }
 
-/** `{"time":"2026-01-01T00:00:00.000Z","level":"info","message":"…", …fields}`, one a line. */
+/** Writes one line per entry: `{"time":"2026-01-01T00:00:00.000Z","level":"info","message":"…", …fields}`. */
 export function jsonTrace(options: JsonTraceOptions): Trace {
   const { sink, clock, level = 'info', fields = {} } = options;
   return {
@@ -30,7 +30,7 @@ export function jsonTrace(options: JsonTraceOptions): Trace {
 
 export const silentTrace: Trace = { log() {}, with: () => silentTrace };
 
-/** Errors as their text; what cannot be written as JSON never costs the line. */
+/** Serializes errors as text. If the fields cannot be serialized, the line is written without them. */
 function lineOf(fields: Record<string, unknown>): string {
   const plain = (_key: string, value: unknown) => {
     if (value instanceof Error) return `${value.name}: ${value.message}`;

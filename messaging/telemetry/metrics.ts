@@ -21,7 +21,7 @@ export interface Family {
   readonly values: readonly Sample[];
 }
 
-/** Label sets of one family. Further ones are added up in a series whose labels are all `other`. */
+/** The maximum number of label sets per family. Further ones are summed in a series whose labels are all `other`. */
 export const MAX_SERIES = 2_000;
 
 const REQUEST_BUCKETS = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10];
@@ -34,7 +34,7 @@ export function single(type: Family['type'], name: string, help: string, value: 
   return family(type, name, help, [{ labels: {}, value }]);
 }
 
-/** Sums by label values. */
+/** A counter with one series per combination of label values. */
 export class Tally {
   private readonly names: readonly string[];
   private readonly series = new Map<string, { labels: Labels; value: number }>();

@@ -1,4 +1,4 @@
-// How far a rollout is, in kubectl's words. Pure.
+// Pure functions that describe the progress of a rollout, with kubectl's messages.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { DaemonSet } from '../../../schemas/workload/daemon-set.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
@@ -11,7 +11,7 @@ export interface Progress {
   readonly isDone: boolean;
 }
 
-/** `revision`: the one that is waited for; 0: whichever is newest. Errors: a RolloutError when it has failed. */
+/** `revision` is the revision to wait for; 0 means the newest. Errors: a RolloutError if the rollout has failed. */
 export function progressOf(object: KubeObject, revision: number): Progress {
   if (object.kind === 'DaemonSet') return daemonProgress(object as DaemonSet);
   if (object.kind === 'StatefulSet') return statefulProgress(object as StatefulSet);

@@ -1,5 +1,4 @@
-// The history of a workload: which template had which number. That of a Deployment are its ReplicaSets, that of others
-// their ControllerRevisions. Reads, and decides nothing.
+// Reads the revision history of a workload: the ReplicaSets of a Deployment, or the ControllerRevisions of other kinds.
 
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controllerOf } from '../../../schemas/owner.ts';
@@ -11,15 +10,15 @@ import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
 import type { Client } from '../client.ts';
 import { RolloutError } from './error.ts';
 
-/** A template that a workload has had, or has. */
+/** A current or previous pod template of a workload. */
 export interface Former {
   readonly number: number;
   readonly template: PodTemplate;
-  /** Where it is noted down. */
+  /** The ReplicaSet or ControllerRevision that stores the template. */
   readonly object: KubeObject;
 }
 
-/** In the order of their numbers. */
+/** Returns the revisions, oldest first. */
 export async function historyOf(client: Client, owner: KubeObject): Promise<Former[]> {
   if (owner.kind === 'Deployment') {
     return (await setsOf(client, owner as Deployment)).map((set) => {
@@ -38,7 +37,7 @@ export async function historyOf(client: Client, owner: KubeObject): Promise<Form
     });
 }
 
-/** Those that it controls, in the order of their numbers. */
+/** Returns the ReplicaSets that the Deployment owns, oldest revision first. */
 export async function setsOf(client: Client, { metadata }: Deployment): Promise<ReplicaSet[]> {
   const { items } = await client.list('replicasets', { namespace: metadata.namespace });
   return (items as ReplicaSet[])
@@ -50,7 +49,7 @@ export function revisionOf({ metadata }: Pick<ReplicaSet, 'metadata'>): number {
   return Number.parseInt(metadata.annotations?.[REVISION] ?? '', 10) || 0;
 }
 
-/** The one of that number; 0: the one before the newest. Errors: a RolloutError in kubectl's words. */
+/** Finds the revision to roll back to; 0 means the previous one. Errors: a RolloutError with kubectl's message. */
 export function formerToGoBackTo(
   { kind, metadata }: KubeObject,
   formers: readonly Former[],

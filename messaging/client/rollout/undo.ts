@@ -1,4 +1,5 @@
-// A workload with a template that it had before; a Deployment has the annotations of that time, too. Pure.
+// Builds a workload with the pod template of an earlier revision. A Deployment also gets that revision's annotations.
+// Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
 import { HASH_LABEL, notesOf } from '../../../schemas/workload/notes.ts';
@@ -13,7 +14,7 @@ export function rolledBack(workload: KubeObject, { template, object }: Former): 
 function deploymentBack(deployment: Deployment, template: PodTemplate, set: KubeObject): KubeObject {
   const { metadata, spec } = deployment;
   const { [HASH_LABEL]: _hash, ...labels } = template.metadata?.labels ?? {};
-  // Its revision and what was applied last are its own, whatever its template.
+  // The Deployment keeps its own revision and last-applied annotations.
   const users = notesOf(deployment as KubeObject);
   const own = Object.entries(metadata.annotations ?? {}).filter(([name]) => !Object.hasOwn(users, name));
   return {
