@@ -11,32 +11,32 @@ import type { Registry } from './registry/registry.ts';
 import type { View } from './store/view.ts';
 
 export interface HostOptions {
-  /** Passed on to nodes. */
+  /** The cluster's address ranges, which are sent to nodes. */
   readonly networks?: ClusterNetworks;
   readonly world: World;
   readonly cluster: string;
-  /** Unique among living hosts; a restarted host keeps its name and takes its shards back at once. */
+  /** Unique among running hosts. A restarted host keeps its name and immediately reacquires its shards. */
   readonly name: string;
   readonly definitions: readonly ActorDefinition[];
   readonly limits?: Partial<KernelLimits>;
-  /** Copies of each bucket on a NATS cluster. */
+  /** Replicas of each bucket on a NATS cluster. */
   readonly replicas?: number;
   /** The free space on the disk of the store, if this process can see that disk. */
   readonly freeDiskBytes?: () => number;
   /** True if others run the NATS servers, and so may set a quota at any time. */
   readonly isStoreExternal?: boolean;
-  /** Serve the public door. Default true. */
+  /** Whether to serve the NATS API. Default: true. */
   readonly door?: boolean;
-  /** What nodes may say; without it they are not heard. */
+  /** The authorization rules for nodes. Without them, messages from nodes are not served. */
   readonly nodeRules?: NodeRulesOf;
   readonly sharedRule?: SharedRule;
-  /** Decides which other actors the `inspect` verb names to a limited user. Default: none. */
+  /** Decides which other actors the `inspect` verb reveals to a limited user. Default: none. */
   readonly isAllowed?: (view: View, user: UserInfo, attributes: Attributes) => unknown;
   /** Runs only the user's kind with this plural. Default: every kind that is not a user's. */
   readonly hostedKind?: string;
-  /** A running view of the same process, to be shared. */
+  /** A running view in the same process, to share instead of starting another. */
   readonly view?: View;
-  /** Called when the view is loaded, before the host takes shards. */
+  /** Called when the view is loaded, before the host acquires shards. */
   readonly prepare?: (host: {
     world: World;
     cluster: string;

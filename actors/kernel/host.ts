@@ -1,6 +1,6 @@
-// A host: the process that runs actors. It holds shards, listens to their mailboxes, keeps the activations, fires the
-// deadlines, performs the effects and serves the public door. It starts and stops in stages, each of which may be
-// cut short by a crash without harm: what is true stands in the records.
+// A host runs actors. It leases shards, subscribes to their mailboxes, keeps the activations, fires deadlines, performs
+// effects and serves the NATS API. It starts and stops in stages. A crash in any stage is safe, because all durable
+// state is in the records.
 
 import type { AnyEventObject } from 'xstate';
 import { sharedEnding } from '../../messaging/ending.ts';
@@ -75,7 +75,7 @@ export class Host implements ActivationHost, DeadlinesHost {
   private readonly replacing = new AbortController();
   private messages = 0;
 
-  /** Resolves when the host holds its shards and serves. `opened`: by who had to know what is settled. */
+  /** Resolves when the host holds its shards and serves. Pass `opened` if the caller has already opened the buckets. */
   static async start(options: HostOptions, opened?: OpenBuckets): Promise<Host> {
     const { buckets, settled } = opened ?? (await openBuckets(options));
     const limits = { ...KERNEL_LIMITS, ...options.limits, shards: settled.shards };
@@ -176,7 +176,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     return this.runs(id) && this.shards.holds(shardOf(id, this.limits.shards));
   }
 
-  /** True when something new may be begun for the actor here: not while its shard is handed over. */
+  /** True if new work may start for the actor on this host. False during a handover of its shard. */
   accepts(id: ActorId): boolean {
     return this.runs(id) && this.shards.accepts(shardOf(id, this.limits.shards));
   }
@@ -197,27 +197,27 @@ export class Host implements ActivationHost, DeadlinesHost {
     return this.view.get(key) !== undefined;
   }
 
-  /** True while the actor's shard is held, even when this host could not renew and may not act for the moment. */
+  /** True while this host has the lease of the actor's shard, even if it could not renew it and may not act for now. */
   keeps(id: ActorId): boolean {
     return this.runs(id) && this.shards.has(shardOf(id, this.limits.shards));
   }
 
-  /** False when it has not heard itself for too long: it was paused or cut off, and may have missed anything. */
+  /** False if the host has missed its own heartbeats: it was paused or disconnected, and its state may be stale. */
   get isHeard(): boolean {
     return this.hosts.fresh;
   }
 
-  /** Aborted, with a `SETUP` error, when a later process of the same name lives: this host has ended, as by a crash. */
+  /** Aborted with a `SETUP` error when a newer process with the same name is running. This host has then stopped. */
   get replaced(): AbortSignal {
     return this.replacing.signal;
   }
 
-  /** Shards held now. */
+  /** The number of shards that this host holds. */
   get shardCount(): number {
     return this.shards.count;
   }
 
-  /** Actors in memory now. */
+  /** The number of actors in memory. */
   get activationCount(): number {
     return this.catalog.size;
   }
@@ -246,8 +246,8 @@ export class Host implements ActivationHost, DeadlinesHost {
   }
 
   /**
-   * Hands everything over: takes nothing new, finishes what is in its mailboxes and under way, and gives each shard
-   * back when that is done, so that the next holder goes on where this one ends.
+   * Stops gracefully. The host accepts no new work, drains its mailboxes and effects, and then releases each shard, so
+   * that the next owner continues where this one stopped.
    */
   async stop(): Promise<void> {
     if (this.replaced.aborted) return;
@@ -264,7 +264,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     }
   }
 
-  /** Ends without a word, as a crash does; for the simulation and for tests. */
+  /** Stops immediately without a handover, like a crash. For the simulation and tests. */
   crash(): void {
     this.door?.close();
     this.stopping.abort();
@@ -274,7 +274,7 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.close();
   }
 
-  /** Without a word, since whatever is said in this name is taken for the other's. */
+  /** Stops without announcing it, because any message under this name would be attributed to the newer process. */
   private giveWay(): void {
     const taken = nameTaken(this.name);
     this.world.trace.log('error', taken.message, { host: this.name });
@@ -290,12 +290,12 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.catalog.stop();
   }
 
-  /** As {@link Asking.ask}. */
+  /** See {@link Asking.ask}. */
   ask(id: ActorId, event: AnyEventObject, sender: Sender, onDone: (done: Done) => void): Promise<void> {
     return this.asking.ask(id, event, sender, onDone);
   }
 
-  /** A message for an actor of this host that does not come over the bus. */
+  /** Delivers a message to an actor of this host directly, without the bus. */
   deliver(
     id: ActorId,
     event: AnyEventObject,
@@ -305,13 +305,15 @@ export class Host implements ActivationHost, DeadlinesHost {
     this.catalog.activate(id).deliver({ event, options, id: this.nextId(), answer });
   }
 
-  /** What an effect came to, unless the actor has moved or ended meanwhile. */
+  /** Delivers the result of an effect, unless this host no longer owns the actor. */
   private deliverResult(id: ActorId, event: AnyEventObject, uid?: string, traceparent?: string): void {
     if (!this.owns(id)) return;
     this.catalog.activate(id).deliver({ event, uid, traceparent, id: this.nextId(), answer: () => {} });
   }
 
-  /** The view has taken in a change: somebody else's is news to our activation and to the deadlines. */
+  /**
+   * Passes a change in the view on to the activation and the deadline index, since another host may have written it.
+   */
   private noticed({ key, revision, now }: Change): void {
     const id = idOfKey(key);
     const isOurs = this.hostedKind ? this.runs(id) : !isCustomPlural(id.plural);

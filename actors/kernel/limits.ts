@@ -1,4 +1,4 @@
-// Every bound of the kernel, in one place: name, unit, default and why. Specs and embedders may hand in others.
+// All limits of the kernel, with their unit, default and reason. Specs and embedders can override them.
 
 export interface KernelLimits {
   /** Number of shards. Stored when the cluster is created and never changed. */
@@ -17,7 +17,7 @@ export interface KernelLimits {
   readonly answerMs: number;
   /** Timeout of one attempt; short, so that a moved shard is found quickly. */
   readonly tryMs: number;
-  /** Compare-and-set attempts for one message before its sender is told to retry. */
+  /** Compare-and-set attempts for one message before its sender gets a retryable error. */
   readonly commitAttempts: number;
   /** After waiting this long for the store, a read with `resourceVersion=0` is answered from the view. */
   readonly newestMs: number;

@@ -1,4 +1,4 @@
-// What an activation needs of the host it lives on: the store, who owns what, and ears for what has happened.
+// The interface between an activation and its host: the store, shard ownership and lifecycle callbacks.
 
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Span } from '../../../messaging/telemetry/tracer.ts';
@@ -15,7 +15,7 @@ import type { Deadlines } from '../timers/deadlines.ts';
 import type { Mail } from './mailbox.ts';
 import type { Effect, Stepper } from './step.ts';
 
-/** What the activations of one kind share. */
+/** The state shared by all activations of one kind. */
 export interface ActorKind {
   readonly definition: ActorDefinition;
   readonly stepper: Stepper;
@@ -23,7 +23,7 @@ export interface ActorKind {
   readonly counts: ActorCounts;
 }
 
-/** What a host needs of an activation. */
+/** The part of an activation that its host uses. */
 export interface ActiveActor {
   readonly id: ActorId;
   readonly key: string;
@@ -42,15 +42,15 @@ export interface ActivationHost extends AdmissionHost {
   readonly inspector: { readonly log: MessageLog | undefined };
   /** False once the host has given up the actor's shard. */
   owns(id: ActorId): boolean;
-  /** False when the shard's last holder left nothing under way: what its actors want was asked for already. */
+  /** False if the shard's previous owner released it with no work in flight, so effects need not be requested again. */
   asksAgain(id: ActorId): boolean;
-  /** Nothing waits and nothing is under way any more. */
+  /** Called when an activation has no queued messages and no effects in flight. */
   rested(activation: ActiveActor): void;
-  /** The newest version of a kind's records that every living host can read. */
+  /** The newest record version of a kind that every running host can read. */
   readableByAll(plural: string): number;
   /** True when this process has seen a record under the key. */
   hasSeen(key: string): boolean;
-  /** A commit has happened: index its deadlines, announce what is to be announced. */
+  /** Called after a commit or a load, so that the host can index the record's deadlines. */
   committed(activation: ActiveActor, record: ActorRecord | undefined, revision: number): void;
   /** Performs one effect; never throws. */
   perform(
@@ -59,7 +59,7 @@ export interface ActivationHost extends AdmissionHost {
     record: ActorRecord,
     revision: number,
   ): Promise<void> | undefined;
-  /** A message is given up on. */
+  /** Publishes an unprocessable message as a dead letter. */
   dead(id: ActorId, mail: Mail, error: TroupeError): void;
   quarantined(activation: ActiveActor, record: ActorRecord, mail: Mail, error: Error): void;
 }

@@ -1,28 +1,26 @@
-// An activation is one actor in the memory of one host. This file is the heart of Troupe; the rest of the
-// kernel serves it. One message at a time goes through five steps:
+// An activation is one actor in the memory of one host. It processes one message at a time, in five steps:
 //
-//   load     the record, if it is not in memory, from the stream's leader
-//   decide   purely: state and message give the state after and the effects it wants (decide.ts, step.ts)
-//   commit   by compare-and-set on the record's revision
-//   answer   the sender, so that an acknowledged change is a stored change
-//   perform  the effects, after the commit and never before
+//   load     read the record from the stream's leader, unless it is in memory
+//   decide   compute the next state and its effects, without I/O (decide.ts, step.ts)
+//   commit   write the record with a compare-and-set on its revision
+//   reply    answer the sender, so an acknowledged change is always stored
+//   perform  run the effects, only after the commit
 //
-// Everything rests on the commit. Leases say who should own an actor, but they may be wrong for a moment: two
-// hosts may both hold an activation. Only one of them can win the compare-and-set. The loser learns it as
-// STALE_REVISION, forgets what it believed and loads again. So there is one writer, whoever believes to be
-// the owner, and since effects follow the commit, nobody ever hears of a decision that lost. A write whose
-// reply was lost is settled by commit.ts before anything else is decided.
+// Correctness depends on the commit alone. Leases assign actors to hosts, but a lease can be wrong for a moment, so two
+// hosts may both have an activation. Only one can win the compare-and-set. The other gets STALE_REVISION, discards its
+// cached record and loads it again. Because effects follow the commit, a decision that lost is never visible. If the
+// reply to a write is lost, commit.ts resolves its outcome before the next decision.
 //
-// A request can arrive more than once. Its commit records it in the table of outcomes (store/outcomes.ts), and a later
-// copy gets the first reply again. Once a request has a second copy, even a refusal is committed, so that the other
-// copy cannot be applied afterwards.
+// A request can arrive more than once. Its commit records it in the outcome table (store/outcomes.ts), and a duplicate
+// gets the first reply again. Once a request has been retried, even a rejection is committed, so that the other copy
+// cannot be applied afterwards.
 //
-// Effects have no outbox. What a state wants from the world is asked for on entry and asked again by the state's
-// own named delay; and it is asked again here when an unsettled record is loaded, because the host that
-// committed it may have died before it performed. Every effect carries the record's revision as a fence, and
-// receivers refuse one lower than they have seen: what a deposed owner still sends is not obeyed.
+// Effects have no outbox. A state requests its effects on entry and again after its own named delay. They are also
+// requested when an unsettled record is loaded, because the host that committed it may have crashed before it performed
+// them. Every effect carries the record's revision as a fence, and receivers reject a lower one than they have seen, so
+// late messages from a former owner have no effect.
 //
-// An exception from the machine is not an answer but a fault: the state is kept and supervision.ts judges.
+// An exception from the machine is a fault: the state is kept, and supervision.ts chooses between retry and quarantine.
 
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
@@ -55,7 +53,7 @@ export class Activation {
   /** Monotonic time of the last message. */
   usedAt: number;
   span: Span | undefined;
-  /** Effects that have not come to an end. */
+  /** The number of effects in flight. */
   private underWay = 0;
   private readonly kind: ActorKind;
   private readonly host: ActivationHost;
@@ -82,12 +80,12 @@ export class Activation {
     this.usedAt = host.world.clock.monotonic();
   }
 
-  /** True when nothing waits and nothing is under way. */
+  /** True if no message is queued or being processed and no effect is in flight. */
   get idle(): boolean {
     return !this.working && this.mailbox.depth === 0 && this.underWay === 0;
   }
 
-  /** True when the actor wants nothing from the world, as far as this host knows, or nothing of it is in memory. */
+  /** True if the cached record is in a settled state, or if no record is cached. */
   get settled(): boolean {
     return this.held.now?.record.actor.settled ?? true;
   }
@@ -97,7 +95,7 @@ export class Activation {
     return { mailbox: this.mailbox.depth, effects: this.underWay, failures };
   }
 
-  /** An effect begins; the returned function says that it has ended. */
+  /** Counts an effect as in flight until the returned function is called. */
   begin(): () => void {
     this.underWay += 1;
     return () => {
@@ -116,13 +114,13 @@ export class Activation {
     if (this.mailbox.push(logged ?? mail) && !this.working) void this.work();
   }
 
-  /** The view has seen a revision of this record. A higher one than ours was written by somebody else. */
+  /** Reports a revision of this record from the view. A higher one than the cached one means another host wrote it. */
   noticed(revision: number): void {
     this.held.noticed(revision);
     if (!this.working) this.held.forgetOld();
   }
 
-  /** Ends the activation; what waits is answered with UNAVAILABLE, so that its senders ask the new owner. */
+  /** Deactivates. Queued messages fail with UNAVAILABLE, so that their senders retry with the new owner. */
   close(): void {
     this.closed = true;
     for (const mail of this.mailbox.empty()) mail.answer({ ok: false, error: moved(this.key) });
@@ -152,7 +150,7 @@ export class Activation {
     if (this.idle) this.host.rested(this);
   }
 
-  /** Decides on the message again for as long as its commit loses the compare-and-set. */
+  /** Processes a message, and decides again each time its commit loses the compare-and-set. */
   private async process(mail: Mail): Promise<void> {
     for (let attempt = 1; ; attempt += 1) {
       this.checkWanted(mail);
@@ -204,7 +202,7 @@ export class Activation {
     return true;
   }
 
-  /** Throws when the message should not be decided on here, or no more. */
+  /** Throws if this host no longer owns the actor or the message has expired. */
   private checkWanted(mail: Mail): void {
     if (this.closed || !this.host.owns(this.id)) throw moved(this.key);
     if (mail.untilMs !== undefined && mail.untilMs < this.host.world.clock.monotonic()) {
@@ -212,7 +210,7 @@ export class Activation {
     }
   }
 
-  /** `outcome`: for a write verb, what admission made of it. */
+  /** `outcome` is the result of admission, for a write verb. */
   private decide(mail: Mail, outcome?: VerbOutcome): Decision {
     const { bus, clock } = this.host.world;
     const { id, definition, kind, held } = this;
@@ -225,7 +223,7 @@ export class Activation {
     return record === decision.record ? decision : Object.assign({}, decision, { record });
   }
 
-  /** Reads the record; an unsettled one is asked what it wants, since its last host may have died on the way. */
+  /** Reads the record and resumes the effects of an unsettled one, since its previous host may have crashed. */
   private async load(resume: boolean): Promise<void> {
     const revision = await this.held.load();
     const record = this.held.now?.record;
@@ -273,8 +271,8 @@ export class Activation {
     this.host.committed(this, this.held.now?.record, revision);
     if (decision.afterCommit) for (const listener of decision.afterCommit) listener(revision);
     this.answer(mail, decision, revision);
-    // Both come after the commit. The sender waits and the world does not, so the answer leaves first; the
-    // effects follow in the same turn, before the next message is looked at.
+    // The reply is sent first, because the sender is waiting. The effects start in the same turn, before the next
+    // message is processed.
     const effects = decision.fact ? [announcement(decision.fact), ...decision.effects] : decision.effects;
     if (effects.length === 0) return;
     queueMicrotask(() => this.perform(effects, { record, revision }, true));
@@ -296,7 +294,7 @@ export class Activation {
 
   private answerUnchanged(mail: Mail, decision: Decision): void {
     const { now } = this.held;
-    // A deadline that is not due, or no longer there: the index was wrong.
+    // The deadline is not due or no longer exists, so correct the deadline index.
     if (now && mail.event.type === DEADLINE) this.host.committed(this, now.record, now.revision);
     if (now) this.perform(decision.effects, now, false);
     this.answer(mail, decision);
@@ -307,7 +305,7 @@ export class Activation {
     this.perform(this.kind.stepper.resume(stateOf(record)).effects, { record, revision }, true);
   }
 
-  /** Returns true when the message is to be tried again. */
+  /** Applies supervision to a failed step. Returns true if the message should be retried. */
   private async judge(mail: Mail, error: Error): Promise<boolean> {
     const { world } = this.host;
     const verdict = this.supervision.failed(world.clock.monotonic());

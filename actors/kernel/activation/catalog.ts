@@ -1,5 +1,5 @@
-// The activations of one host: found or made by identity, and dropped when their actor is settled and has been idle.
-// A settled actor outside memory costs nothing but its record.
+// The activations of one host. The catalog finds or creates them by identity, and deactivates those that are settled
+// and idle. A deactivated actor costs only its stored record.
 
 import { type ActorId, keyOf, shardOf } from '../../../messaging/identity.ts';
 import type { Clock, Timer } from '../../../messaging/ports.ts';
@@ -12,7 +12,7 @@ import { Activation } from './activation.ts';
 import type { ActivationHost, ActorKind } from './activation-host.ts';
 import { Stepper } from './step.ts';
 
-/** Idle activations are looked for this often. */
+/** The interval between checks for idle activations. */
 const SWEEP_MS = 15_000;
 /** Settled activations that a burst may leave in memory. Older ones are loaded again when needed. */
 const MAX_RESTING = 1_000;
@@ -22,9 +22,9 @@ export class Catalog {
   private readonly clock: Clock;
   private readonly kinds = new Map<string, ActorKind>();
   private readonly activations = new Map<string, Activation>();
-  /** The same by shard, so that giving up all shards looks at each activation once. */
+  /** The activations by shard, so that releasing all shards visits each activation once. */
   private readonly byShard = new Map<number, Set<Activation>>();
-  /** Who waits for the activations of a shard to finish. */
+  /** By shard, the callback of a pending {@link untilIdle}. */
   private readonly waiting = new Map<number, () => void>();
   private sweeper: Timer | undefined;
   private trimAtSize = 2 * MAX_RESTING;
@@ -34,7 +34,7 @@ export class Catalog {
     this.clock = clock;
     for (const definition of registry.all) this.register(definition);
     registry.onChange((plural) => {
-      // Senders of the messages that wait retry, and reach an activation of the new definition.
+      // Senders of queued messages retry, and reach an activation of the new definition.
       for (const activation of this.activations.values())
         if (activation.id.plural === plural) this.end(activation);
       const definition = registry.get(plural);
@@ -73,7 +73,7 @@ export class Catalog {
     return this.activations.get(key);
   }
 
-  /** The actor's activation on this host; made, not yet loaded, when there is none. */
+  /** Returns the actor's activation on this host, and creates an unloaded one if there is none. */
   activate(id: ActorId): Activation {
     const key = keyOf(id);
     const known = this.activations.get(key);
@@ -92,17 +92,17 @@ export class Catalog {
     return activation;
   }
 
-  /** Ends every activation of a shard, at once. */
+  /** Immediately deactivates every actor of a shard. */
   dropShard(shard: number): void {
     for (const activation of this.byShard.get(shard) ?? []) this.end(activation);
   }
 
-  /** True when nothing of a shard waits or is under way. */
+  /** True if no activation of the shard has queued messages or effects in flight. */
   isIdle(shard: number): boolean {
     return [...(this.byShard.get(shard) ?? [])].every(({ idle }) => idle);
   }
 
-  /** Resolves when that is so, or after `withinMs`. */
+  /** Resolves when the shard is idle, or after `withinMs`. */
   async untilIdle(shard: number, withinMs: number): Promise<void> {
     if (this.isIdle(shard)) return;
     const over = new AbortController();
@@ -111,7 +111,7 @@ export class Catalog {
     this.waiting.delete(shard);
   }
 
-  /** An activation has nothing more to do for now. */
+  /** Called when an activation becomes idle. */
   rested({ id }: Pick<Activation, 'id'>): void {
     if (this.waiting.size > 0) this.waiting.get(shardOf(id, this.host.limits.shards))?.();
   }
@@ -139,7 +139,7 @@ export class Catalog {
     this.byShard.clear();
   }
 
-  /** Ends the least recently used of the settled activations. */
+  /** Deactivates the least recently used settled activations. */
   private trim(): void {
     const resting = [...this.activations.values()].filter(({ idle, settled }) => idle && settled);
     resting.sort((left, right) => right.usedAt - left.usedAt);

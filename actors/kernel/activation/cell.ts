@@ -1,6 +1,6 @@
-// A volatile actor: the same machines and the same order — decide, then perform — but nothing is stored. Node agents
-// use cells for what the container runtime itself remembers (pods and containers on this machine). Must never be used
-// for anything that has to survive the process.
+// An in-memory actor. It uses the same machines and the same order (decide, then perform) as a stored actor, but stores
+// nothing. Agents use cells for state that the container runtime already keeps: the node's pods and containers. Never
+// use one for state that must survive the process.
 import type { AnyEventObject } from 'xstate';
 import type { Clock, Timer, Trace } from '../../../messaging/ports.ts';
 import type { Effect, State, Stepper } from './step.ts';
@@ -10,7 +10,7 @@ export interface CellOptions<Context> {
   readonly context: Partial<Context>;
   readonly clock: Clock;
   readonly trace: Trace;
-  /** Performs an effect; what it resolves to is sent back. A rejection comes back as `effect.failed`. */
+  /** Performs an effect. Its result is sent to the machine, and a rejection is sent as `effect.failed`. */
   readonly perform: (effect: Effect) => Promise<AnyEventObject | undefined>;
   /** Called after each step that changed something, before its effects are performed. */
   readonly onChange?: (state: State<Context>, done: boolean) => void;
@@ -44,7 +44,7 @@ export class Cell<Context> {
     this.drain();
   }
 
-  /** Forgets timers and whatever is still to come. Effects under way finish unheard. */
+  /** Cancels timers and drops queued events. Effects in flight finish, but their results are ignored. */
   stop(): void {
     this.stopped = true;
     for (const timer of this.timers.values()) timer.cancel();

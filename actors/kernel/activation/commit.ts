@@ -1,7 +1,7 @@
-// One compare-and-set write, with a definite outcome where the store can tell.
+// One compare-and-set write, with a definite outcome whenever the store can determine it.
 //
-// A write without an acknowledgement may be stored already, or later. It is settled only when the key has a newer
-// revision. So the same bytes are sent again, and the request is never decided a second time meanwhile.
+// An unacknowledged write may be stored already, or be stored later. Its outcome is certain only when the key has a
+// newer revision. So the same bytes are sent again, and the request is never decided a second time meanwhile.
 import { NEVER, staleRevision } from '../../../messaging/buckets.ts';
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import type { Bucket, Entry } from '../../../messaging/ports.ts';

@@ -1,6 +1,6 @@
-// The decision on one message, from the record before to the record after: verbs of the API, deadlines, and the kind's
-// own events, all through one door. Pure but for the stepper it is handed; throws operating errors for the sender and
-// lets the machine's own exceptions through for supervision.
+// Computes the next record and its effects for one message: an API verb, a deadline or one of the kind's own events.
+// Pure, except for the stepper that is passed in. It throws operating errors for the sender, and lets the machine's
+// exceptions propagate to supervision.
 
 import type { AnyEventObject } from 'xstate';
 import { HEADER } from '../../../messaging/envelope.ts';
@@ -27,15 +27,15 @@ export interface Loaded {
 export interface Decision {
   /** The record to store; undefined when the message changed nothing. */
   readonly record: ActorRecord | undefined;
-  /** The record is to be deleted instead of stored. */
+  /** True if the record must be deleted instead of stored. */
   readonly remove: boolean;
   readonly effects: readonly Effect[];
-  /** The object to answer with, when the sender asked for one. */
+  /** The object to reply with, if the request returns one. */
   readonly object: KubeObject | undefined;
   readonly value: unknown;
   readonly headers?: Headers;
   readonly afterCommit?: readonly CommitListener[];
-  /** What the kernel itself announces: what the API did to the object. */
+  /** The lifecycle fact that the kernel publishes for this change. */
   readonly fact?: 'created' | 'changed' | 'deleting' | 'deleted';
 }
 
@@ -46,23 +46,23 @@ export interface DecideContext {
   readonly nowMs: number;
 }
 
-/** The event that makes a sleeping actor ask again for what its state wants. */
+/** The event that loads an inactive actor, so that it requests its state's effects again. */
 export const WAKE = 'record.loaded';
 
-/** The kernel's own event: a stored deadline has come. */
+/** Kernel event: a stored deadline is due. */
 export const DEADLINE = 'kernel.deadline';
 
-/** The kernel's own event: an effect threw. Machines hear it as it is. */
+/** Kernel event: an effect threw. Machines receive it without decoding. */
 export const EFFECT_FAILED = 'effect.failed';
-/** The kernel's own event: an actor owned by this one is held. Machines hear it as it is. */
+/** Kernel event: an actor owned by this one was quarantined. Machines receive it without decoding. */
 export const CHILD_QUARANTINED = 'child.quarantined';
 
-/** The kernel's own event: the API refused a request before it reached the actor, which makes that refusal final. */
+/** Kernel event: the API rejected a request before it reached the actor. The actor makes that rejection final. */
 export const REFUSED = 'kernel.refused';
 
 const KERNEL_EVENTS: ReadonlySet<string> = new Set([EFFECT_FAILED, CHILD_QUARANTINED]);
 
-/** Characters of warnings that an answer carries, as in Kubernetes. */
+/** The maximum total length of the warnings in a reply, as in Kubernetes. */
 const MAX_WARNINGS_LENGTH = 4_096;
 
 const FACTS = {
@@ -72,7 +72,7 @@ const FACTS = {
   'object.deleted': 'deleting',
 } as const;
 
-/** The kernel's own effect: a fact is announced. */
+/** The kernel effect that publishes a fact. */
 export function announcement(fact: string): Effect {
   return { type: 'announce', params: { fact } };
 }
@@ -95,10 +95,10 @@ export function verbOf(event: AnyEventObject): Verb | undefined {
   return VERB_EVENTS.get(event.type);
 }
 
-/** Decides on any message but a write verb. */
+/** Decides on any message except a write verb. */
 export function decide(mail: Mail, loaded: Loaded | undefined, context: DecideContext): Decision {
   if (mail.event.type === RECONCILE) return nothing(undefined);
-  // The result of an effect of an earlier object with this name.
+  // Ignore the result of an effect of an earlier object with this name.
   if (mail.uid !== undefined && mail.uid !== loaded?.record.object.metadata.uid)
     return nothing({ accepted: false });
   if (mail.event.type === REFUSED) throw fromStatus(mail.event.status ?? {});
@@ -118,7 +118,7 @@ export function decide(mail: Mail, loaded: Loaded | undefined, context: DecideCo
   const { isHosted } = context.definition;
   if (mail.isObserved && mail.event.digest && mail.event.digest === loaded.record.actor.observed)
     return nothing(undefined);
-  // Only the result of the actor's own effect names a uid.
+  // Only the result of the actor's own effect carries a uid.
   const internal =
     mail.isObserved || (isHosted && mail.uid !== undefined) || KERNEL_EVENTS.has(mail.event.type);
   const event = internal ? mail.event : context.definition.decodeEvent(mail.event);
@@ -178,7 +178,7 @@ export function decideVerb(
   return { headers, ...settled, fact: settled.remove ? 'deleted' : FACTS[outcome.event] };
 }
 
-/** A held actor's machine cannot be trusted to end it, and only finalizers may keep an object from being deleted. */
+/** Deletes a quarantined object without running its faulty machine. Only finalizers can block the deletion. */
 function end(object: KubeObject, before: ActorRecord, mail: Mail): Decision {
   const remove = (object.metadata.finalizers?.length ?? 0) === 0;
   const actor = {
@@ -200,7 +200,7 @@ export function headersOf({
   return headers;
 }
 
-/** As many warnings as a header should carry. */
+/** Truncates the warnings to fit in a header. */
 function fewOf(warnings: readonly string[]): readonly string[] {
   let length = 0;
   const few = warnings.filter((text) => {
@@ -219,7 +219,7 @@ function begin(object: KubeObject, mail: Mail, context: DecideContext): Decision
   return settle(undefined, joined, mail, context);
 }
 
-/** Two steps of one decision as one: nobody sees what lies between. */
+/** Merges two steps into one decision, so the intermediate state is never stored. */
 function join(first: Step, second: Step): Step {
   const arm = new Map(first.arm);
   for (const id of second.disarm) arm.delete(id);
@@ -237,14 +237,14 @@ function hear(
   const state = stateOf({ ...before, object });
   const step = context.stepper.step(state, { type, at: context.nowMs });
   if (!before.actor.quarantine) return settle(before, { ...step, changed: true }, mail, context);
-  // Released: its deadlines were dropped when it was held, and what its state wants was not asked for since.
+  // Leaving quarantine: the deadlines were dropped and no effects have run since, so request both again.
   return settle(before, join(context.stepper.resume(step), step), mail, context);
 }
 
 function decideDeadline(mail: Mail, loaded: Loaded, context: DecideContext): Decision {
   const { actor, object } = loaded.record;
   if (isAhead(actor.storedAt, context.nowMs)) {
-    // Nothing is due before the times are those of the clock here.
+    // Convert the deadlines to this host's clock before any of them fires.
     const deadlines = deadlinesHere(actor, context.nowMs);
     const here = { ...actor, deadlines, storedAt: context.nowMs, applied: mail.id, user: undefined };
     return { ...nothing({ accepted: true }), record: { object, actor: here } };
@@ -263,7 +263,7 @@ function decideDeadline(mail: Mail, loaded: Loaded, context: DecideContext): Dec
   };
 }
 
-/** The record after a step: context, deadlines as absolute times, and the status worked out anew. */
+/** Builds the record after a step: the context, deadlines as absolute times, and the recomputed status. */
 function settle(before: ActorRecord | undefined, step: Step, mail: Mail, context: DecideContext): Decision {
   const { object: given, ...own } = step.context as { object: KubeObject } & Record<string, unknown>;
   const deadlines = { ...(before && deadlinesHere(before.actor, context.nowMs)) };
@@ -288,7 +288,7 @@ function settle(before: ActorRecord | undefined, step: Step, mail: Mail, context
       ...fencesOf(before?.actor, mail),
     },
   };
-  // A user's object outlives a final state, and needs none to be deleted.
+  // A user's object outlives a final state, and can be deleted without reaching one.
   const isDeleted = object.metadata.deletionTimestamp !== undefined;
   const isOver = isHosted ? isDeleted && (step.done || !record.actor.isCleaningUp) : step.done;
   const remove = isOver && finalizers === 0 && before !== undefined;
@@ -309,7 +309,7 @@ function userState(
   };
 }
 
-/** The senders' fences after this message, by which late messages are recognised. */
+/** The senders' fences after this message, which are used to reject late messages. */
 function fencesOf(before: ActorState | undefined, { from, fence }: Mail): Pick<ActorState, 'fences'> {
   const isFenced = from !== undefined && fence !== undefined;
   const fences = isFenced ? fencesAfter(before, from, fence) : before?.fences;

@@ -1,10 +1,10 @@
-// The highest revision that each sender has spoken from: one that speaks from a lower one has been deposed meanwhile,
-// and is refused. Remembered in the record as long as that lives, and here for senders whose messages changed nothing.
+// Tracks the highest revision (fence) that each sender has used. A message with a lower one comes from a former owner
+// and is rejected. Fences are stored in the record, and kept here for senders whose messages changed nothing.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { Mail } from './mailbox.ts';
 
-/** Senders remembered beside those in the record; the one longest silent is forgotten first. */
+/** The number of senders kept in memory, in addition to those in the record. The least recently seen is evicted. */
 const REMEMBERED = 256;
 
 export class Fences {

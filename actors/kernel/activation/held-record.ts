@@ -1,6 +1,5 @@
-// What one activation holds of its record: nothing yet, that there is none, or the record at a revision. It reads,
-// writes by compare-and-set and forgets; what is to be written it is told. Nothing here is true because it is held: the
-// next compare-and-set tells.
+// An activation's cached record: not loaded, absent, or present at a revision. It reads the record, writes it with
+// compare-and-set and invalidates it. The cache can be stale; only the next compare-and-set confirms it.
 
 import { MAX_MARKER_BYTES, staleRevision } from '../../../messaging/buckets.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
@@ -37,16 +36,16 @@ export class HeldRecord {
   private readonly definition: ActorDefinition;
   private readonly host: ActivationHost;
   private held: Loaded | undefined;
-  /** The held object of a user's kind, as JSON. Its machine may change the context in place. */
+  /** The cached object of a user's kind, as JSON, because its machine may change the context in place. */
   private objectJson: string | undefined;
   private known = false;
-  /** The revision of what is held, or of its deletion; 0: the store has no entry. */
+  /** The revision of the cached record or of its deletion; 0 if the store has no entry. */
   private revision = 0;
   /** The newest revision that the view has shown. */
   private newest = 0;
-  /** In which version it is stored; no older one is written over it. */
+  /** The version of the stored record. It is never overwritten with an older version. */
   private storedVersion = 1;
-  /** What became of recent requests to this key, also while it has no object. */
+  /** The outcomes of recent requests to this key, kept even while it has no object. */
   outcomes: Outcomes | undefined;
 
   constructor(id: ActorId, key: string, definition: ActorDefinition, host: ActivationHost) {
@@ -56,7 +55,7 @@ export class HeldRecord {
     this.host = host;
   }
 
-  /** Undefined when there is none, or nothing is known. */
+  /** Undefined if the record does not exist or is not loaded. */
   get now(): Loaded | undefined {
     return this.held;
   }
@@ -65,7 +64,7 @@ export class HeldRecord {
     return this.known;
   }
 
-  /** From the stream's leader. Returns the revision, also of a deletion. */
+  /** Reads from the stream's leader. Returns the revision of the record or of its deletion. */
   async load(): Promise<number> {
     await this.read();
     // A deposed or newly elected leader can lack an acknowledged write.
@@ -85,12 +84,12 @@ export class HeldRecord {
     this.outcomes = entry ? outcomesIn(entry, stored) : this.compactedOutcomes();
     // The tombstone that the view reported may have been compacted since.
     if (!entry) this.newest = 0;
-    // A leader that was deposed and has not heard of it reads what is old.
+    // A former leader that has not yet noticed the election can return a stale value.
     this.noticed(this.host.view.get(this.key)?.revision ?? 0);
     this.known = true;
   }
 
-  /** A key without an entry may have had a tombstone that was compacted, and its table with it. */
+  /** A key without an entry may have had a tombstone that was compacted, along with its outcome table. */
   private compactedOutcomes(): Outcomes | undefined {
     const { view } = this.host;
     const forgotten = Math.min(markIn(view.get(MARK_KEY)?.record).tombstoneRevision, view.revision);
@@ -98,8 +97,8 @@ export class HeldRecord {
   }
 
   /**
-   * Skips the read for the creation of a key that this host has not seen: the compare-and-set tells if that was wrong.
-   * A kind that allocates addresses reads first, since a needless allocation would have to be released.
+   * Skips the read when creating a key that this host has not seen: the compare-and-set fails if the key exists. A kind
+   * that allocates addresses reads first, since a needless allocation would have to be released.
    */
   presumeAbsent({ event, options }: Mail): boolean {
     const isCreation = event.type === 'object.create' && !options?.dryRun;
@@ -191,7 +190,7 @@ export class HeldRecord {
     });
   }
 
-  /** What was stored is what is held from now on; none: it was removed. */
+  /** Caches the record that was stored; undefined if it was deleted. */
   follow(record: ActorRecord | undefined, revision: number): void {
     this.held = record && { record, revision };
     if (this.definition.isHosted) this.objectJson = JSON.stringify(record?.object);
@@ -202,12 +201,12 @@ export class HeldRecord {
     this.newest = Math.max(this.newest, revision);
   }
 
-  /** True when this host has been shown something newer than what it read. */
+  /** True if the view has shown a newer revision than the cached one. */
   get isOld(): boolean {
     return this.known && this.newest > this.revision;
   }
 
-  /** What somebody else has written since is not what is held. */
+  /** Invalidates the cache if another host has written a newer revision. */
   forgetOld(): void {
     if (this.isOld) this.forget();
   }

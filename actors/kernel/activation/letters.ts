@@ -1,5 +1,5 @@
-// A message of the bus as mail for an actor, and the actor's answer as a message: where bytes become values. Reading
-// throws for the sender; answering never throws, since what is committed is committed.
+// Decodes a bus message into an actor message, and encodes the actor's reply. Decoding throws errors for the sender.
+// Replying never throws, because the change is already committed.
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError, decode, encode, HEADER, respondError } from '../../../messaging/envelope.ts';
@@ -12,10 +12,10 @@ import { identityOf, idOf, numberOf, optionsOf, senderOf } from '../api/requests
 import { DEADLINE, EFFECT_FAILED, isVerb, WAKE } from './decide.ts';
 import type { Answer, Mail } from './mailbox.ts';
 
-/** What the kernel tells an actor; nobody may say it over the bus. */
+/** Events that only the kernel sends. They are rejected on the bus. */
 const INWARD: ReadonlySet<string> = new Set([WAKE, DEADLINE, EFFECT_FAILED]);
 
-/** Errors: `BAD_REQUEST` for what is no event, or none for outsiders to send. */
+/** Errors: `BAD_REQUEST` if the body is not an event, or is an internal event. */
 export function mailOf(
   message: Message,
   answer: (answer: Answer) => void,
@@ -43,7 +43,7 @@ export function mailOf(
   };
 }
 
-/** Tells the sender, when it waits; an answer that cannot be sent is replaced by the reason. */
+/** Replies if the sender expects it. A reply that cannot be sent is replaced by an error with the reason. */
 export function respond(message: Message, given: Answer, trace: Trace): void {
   if (message.reply === undefined) return;
   try {

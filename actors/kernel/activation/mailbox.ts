@@ -1,4 +1,4 @@
-// The messages waiting for one actor: first in, first out, bounded. A full mailbox refuses; it never grows.
+// The bounded FIFO queue of one actor's messages. A full mailbox rejects new messages.
 
 import type { AnyEventObject } from 'xstate';
 import type { Headers } from '../../../messaging/ports.ts';
@@ -6,36 +6,36 @@ import type { Identity } from '../../../messaging/session.ts';
 import { ADMINISTRATOR, type UserInfo } from '../../../schemas/access/user.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
-/** What the sender is told, once, after the commit. */
+/** The reply to the sender. It is sent once, after the commit. */
 export type Answer =
   | { readonly ok: true; readonly value: unknown; readonly headers?: Headers }
   | { readonly ok: false; readonly error: TroupeError };
 
 export interface Mail {
   readonly event: AnyEventObject;
-  /** Identifies the message; a repetition carries the same. */
+  /** Identifies the message. A retry has the same ID. */
   readonly id: string;
   /** Set for a request that must be applied at most once, however many copies arrive. */
   readonly identity?: Identity;
   readonly from?: string;
   /** The requesting user. Absent for controllers, nodes and unrestricted NATS clients. */
   readonly user?: UserInfo;
-  /** The sender's revision; one lower than seen from this sender is refused. */
+  /** The sender's revision. A lower one than already seen from this sender is rejected. */
   readonly fence?: number;
   readonly traceparent?: string;
-  /** The object it is about, of all that have had this name; for any when left out. */
+  /** Restricts the message to the object with this uid. Default: any object with the name. */
   readonly uid?: string;
-  /** When nobody waits for the answer any more, by this host's monotonic clock. */
+  /** The time at which the sender stops waiting for the reply, on this host's monotonic clock. */
   readonly untilMs?: number;
   readonly options?: Readonly<Record<string, unknown>>;
-  /** Its size on the bus. Absent for mail from this host, which bounds the bytes of API requests itself. */
+  /** The size on the bus. Absent for messages from this host, which limits the bytes of API requests itself. */
   readonly sizeBytes?: number;
   /** The event comes from the kind's own `observe`, not from the wire. */
   readonly isObserved?: boolean;
   answer(answer: Answer): void;
 }
 
-/** The user whose API request this is. Undefined for controllers and nodes. */
+/** The user who sent this API request. Undefined for controllers and nodes. */
 export function usernameOf({ user, from }: Mail): string | undefined {
   return user?.username ?? (from === 'api' ? ADMINISTRATOR.username : undefined);
 }
@@ -55,7 +55,7 @@ export class Mailbox {
     return this.waiting.length;
   }
 
-  /** Takes the mail in, or answers it with TOO_MANY_REQUESTS. */
+  /** Queues the message, or rejects it with TOO_MANY_REQUESTS. */
   push(mail: Mail): boolean {
     if (this.waiting.length >= this.limit || this.bytes + (mail.sizeBytes ?? 0) > MAX_BYTES) {
       const message = `the mailbox is full (${this.depth} messages queued)`;
@@ -73,7 +73,7 @@ export class Mailbox {
     return mail;
   }
 
-  /** Takes out all that wait, in order. */
+  /** Removes and returns all queued messages, in order. */
   empty(): Mail[] {
     const all = this.waiting;
     this.waiting = [];

@@ -1,5 +1,5 @@
-// Performs what actors ask for after their commits: effects, facts, dead letters, the news of a quarantine. It decides
-// nothing and never throws; what an effect came to goes back to the actor as an event.
+// Runs effects after a commit, and publishes facts, dead letters and quarantine notifications. It makes no decisions
+// and never throws. The result of an effect is sent back to the actor as an event.
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError, encode, statusOf } from '../../../messaging/envelope.ts';
@@ -36,7 +36,7 @@ export interface PerformerOptions {
   readonly notes: Notes;
   /** Aborted when the host stops. */
   readonly signal: AbortSignal;
-  /** Hands what an effect came to back to the actor of that uid. */
+  /** Delivers the result of an effect to the actor with that uid. */
   readonly deliver: (id: ActorId, event: AnyEventObject, uid?: string, traceparent?: string) => void;
   /** False when this host may not act for the actor any more. */
   readonly owns: (id: ActorId) => boolean;
@@ -80,7 +80,7 @@ export class Performer {
     const span =
       activation.span && effectSpan(this.options.world, activation.id, effect.type, activation.span);
     const scope = this.scope(activation, record, revision, span?.traceparent);
-    // What it came to is in the mailbox before it counts as ended.
+    // The result is queued in the mailbox before the effect counts as finished.
     return this.run(activation, effect, uid, span, () => perform(effect.params, scope)).finally(end);
   }
 
@@ -144,7 +144,7 @@ export class Performer {
     };
   }
 
-  /** What was said to an actor of a confidential kind is told by its type alone. */
+  /** Publishes a dead letter. For a confidential kind it contains only the event's type. */
   dead(id: ActorId, mail: Mail, error: TroupeError, kind: Kind | undefined): void {
     const event = kind?.confidential ? { type: mail.event.type } : mail.event;
     const letter = { event, id: mail.id, from: mail.from, reason: statusOf(error) };
@@ -153,7 +153,7 @@ export class Performer {
     );
   }
 
-  /** Publishes news, which may be lost: a failure is traced and goes no further. */
+  /** Publishes a best-effort notification. A failure is only logged. */
   private tell(key: string, publish: () => void): void {
     try {
       publish();
@@ -162,7 +162,7 @@ export class Performer {
     }
   }
 
-  /** The facts, the Event and the owner hear of a quarantine. */
+  /** Reports a quarantine with a fact, a Kubernetes Event and a message to each owner. */
   quarantined(activation: ActiveActor, record: ActorRecord, mail: Mail, error: Error): void {
     const why = { event: mail.event.type, message: error.message };
     this.tell(activation.key, () => this.facts.announce(activation.id, 'quarantined', record, 0, why));

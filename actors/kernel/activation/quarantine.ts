@@ -3,7 +3,7 @@ import { timestamp } from '../../../schemas/time.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { Mail } from './mailbox.ts';
 
-/** The record of an actor that is held: state kept, the reason beside it and among the object's conditions. */
+/** Marks a record as quarantined. It keeps the state, and stores the reason in the actor and as a condition. */
 export function quarantined(record: ActorRecord, mail: Mail, message: string, nowMs: number): ActorRecord {
   const since = timestamp(nowMs);
   const status = (record.object.status ?? {}) as { conditions?: { type: string }[] };

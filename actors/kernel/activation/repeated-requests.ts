@@ -1,4 +1,4 @@
-// Answers a second copy of a request with the reply to the first, which is rebuilt from the version that it stored.
+// Answers a duplicate request with the original reply, rebuilt from the record version that the request stored.
 
 import { HEADER, statusOf } from '../../../messaging/envelope.ts';
 import { idOfKey } from '../../../messaging/identity.ts';
@@ -12,7 +12,7 @@ import type { ActivationHost, ActiveActor } from './activation-host.ts';
 import { REFUSED } from './decide.ts';
 import type { Answer, Mail } from './mailbox.ts';
 
-/** A stored refusal keeps this much of its message, and its causes only if they are as short. */
+/** The maximum length of a stored rejection. A longer one has its message truncated and its causes dropped. */
 const MAX_REFUSAL_LENGTH = 1_536;
 
 interface Version {

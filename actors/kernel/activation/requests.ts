@@ -1,4 +1,4 @@
-// Keeps one activation from applying a request twice: looks a request up in the table of outcomes, and enters it.
+// Deduplicates the requests of one activation: looks each one up in the outcome table, and records its outcome.
 import { HEADER } from '../../../messaging/envelope.ts';
 import { asFinal } from '../../../messaging/outcome.ts';
 import { hasCopies, type Identity } from '../../../messaging/session.ts';
@@ -16,7 +16,7 @@ const CREATION_WINDOW_MS = 3_600_000;
 const UNSTORED_BYTES = 1024 * 1024;
 const ENTRY_BYTES = 64;
 
-/** For each host, the only copies that it answered without a commit. NATS never duplicates one, but a lab can. */
+/** By host, first attempts that were answered without a commit. NATS never duplicates a message, but the lab can. */
 const unstoredByHost = new WeakMap<ActivationHost, Recent<true>>();
 
 /** True if even a reply without a commit must be final and current. */
@@ -40,7 +40,7 @@ export class Requests {
     const { identity, id } = mail;
     const { actor, host } = this;
     const { now } = this.held;
-    // Other messages carry state. Only an immediate repetition is recognised, and a later one does no harm.
+    // Other messages are idempotent, so only an immediate duplicate is detected.
     const storedId = identity
       ? isEffectCreation(mail) && now?.record.actor.createdBy
       : now?.record.actor.applied;
@@ -62,7 +62,7 @@ export class Requests {
     return undefined;
   }
 
-  /** What the commit of a decision stores about its message; undefined if that is no request. */
+  /** The outcome entry to store with a decision; undefined if the message is not a request. */
   entryFor(mail: Mail, { headers }: Pick<Decision, 'headers'>): CurrentRequest | undefined {
     if (!isRequest(mail, this.actor.definition)) return undefined;
     const windowMs = isEffectCreation(mail) ? CREATION_WINDOW_MS : undefined;
@@ -70,7 +70,7 @@ export class Requests {
     return Object.assign(requestEntry(mail.identity, mail.id, this.host.world.clock.now(), windowMs), reply);
   }
 
-  /** Returns the refusal to answer with. Errors: those of a commit. */
+  /** Records a rejection and returns the error to reply with. Errors: those of a commit. */
   async refused(mail: Mail, refusal: TroupeError): Promise<TroupeError> {
     const isStored = await this.close(mail, () => ({
       ...this.entryFor(mail, {}),
@@ -84,7 +84,7 @@ export class Requests {
     await this.close(mail, () => this.entryFor(mail, decision));
   }
 
-  /** Commits the outcome alone, if the request has other copies. The object and its resourceVersion stay. */
+  /** Commits only the outcome, if the request may have duplicates. The object and its resourceVersion do not change. */
   private async close(mail: Mail, entry: () => CurrentRequest | undefined): Promise<boolean> {
     const { held, host } = this;
     // Without a commit, nothing else shows that this host is not on the minority side of a partition.

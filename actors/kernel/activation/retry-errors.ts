@@ -1,8 +1,8 @@
-// The errors by which an activation tells the sender to try again.
+// The retryable errors of an activation.
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
-/** Every compare-and-set lost: to other writers, or on a leader without a quorum. The client can retry. */
+/** Every compare-and-set failed, because of other writers or a leader without a quorum. The client can retry. */
 export function unstored(key: string, cause: unknown): TroupeError {
   const text = `"${key}" cannot be stored right now: ${asTroupeError(cause).message}`;
   return new TroupeError('UNAVAILABLE', text, { cause });

@@ -1,8 +1,9 @@
-// One decision of one machine: (state, event) → (state, effects, deadlines). Pure: no clock, no I/O, no chance.
+// Runs one step of a machine: (state, event) → (state, effects, deadlines). Pure: no clock, I/O or randomness.
+//
 // This is the only file that runs xstate. It calls `machine.transition` with one shared, inert scope, because the
-// public `transition()` builds a throw-away actor for each event and costs five times as much; and it never uses
-// `createActor`, whose actions run before the new state could be stored and whose timers do not survive a restore.
-// A spec pins the behaviour of the xstate version in use, with two actors interleaved on the one scope.
+// public `transition()` builds a throw-away actor for each event and costs five times as much. It never starts an actor
+// from `createActor`, whose actions run before the new state could be stored and whose timers do not survive a restore.
+// A spec pins the behaviour of the xstate version in use, with two actors interleaved on one scope.
 
 import {
   type AnyActorScope,
@@ -14,21 +15,21 @@ import {
 } from 'xstate';
 import type { AnyType, Untyped } from '../../../schemas/any.ts';
 
-/** An effect asked for by a machine, as data. */
+/** An effect that a machine requested, as data. */
 export interface Effect {
   readonly type: string;
   readonly params: unknown;
 }
 
-/** A machine's resting point, as it is stored. */
+/** The stored state of a machine between steps. */
 export interface State<Context = AnyType> {
   readonly value: unknown;
   readonly context: Context;
 }
 
-/** What a step asks for. */
+/** The result of a step: the new state, with the requested effects and deadlines. */
 export interface Step<Context = AnyType> extends State<Context> {
-  /** False when the event meant nothing in this state: nothing is to be stored. */
+  /** False if the state did not handle the event, so there is nothing to store. */
   readonly changed: boolean;
   readonly effects: readonly Effect[];
   /** Deadlines to store, by id: milliseconds from now. */
@@ -46,7 +47,7 @@ interface RequestedAction {
 
 export type CheckStep = (context: unknown, actions: readonly RequestedAction[]) => void;
 
-/** Bound on transitions within one step; a machine that needs more loops. */
+/** The maximum number of transitions in one step. A machine that exceeds it is assumed to loop. */
 const MAX_MICROSTEPS = 100;
 
 /** Runs one machine definition for any number of actors. */
@@ -77,7 +78,7 @@ export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventO
     };
   }
 
-  /** The machine's first state, entered with `context` as its input and merged over its own. */
+  /** Enters the initial state. `context` is the machine's input, and is merged over its initial context. */
   start(context: Partial<Context>): Step<Context> {
     const hasInput = typeof this.machine.config.context === 'function';
     if (!this.first || hasInput) this.first = this.initial(context);
@@ -95,7 +96,7 @@ export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventO
     return { value, context };
   }
 
-  /** Decides on one event. Throws what the machine throws; the given state is then still the true one. */
+  /** Handles one event. If the machine throws, the error propagates and the given state remains valid. */
   step(state: State<Context>, event: Event): Step<Context> {
     const before = this.resolve(state);
     if (before.status === 'done') return this.read(before, false, []);
@@ -105,18 +106,18 @@ export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventO
     return this.read(after, after !== before || this.asked.length > 0, this.asked);
   }
 
-  /** True when some state of the machine has an answer to this type of event. */
+  /** True if any state of the machine handles this event type. */
   hears(type: string): boolean {
     return this.machine.events.some((known) => known === type || known === '*');
   }
 
-  /** What the state wants from the world: asked again when a record is loaded after a crash. */
+  /** Requests the state's entry effects and delays again, for a record that is loaded after a crash. */
   resume(state: State<Context>): Step<Context> {
     const snapshot = this.resolve(state);
     return this.read(snapshot, false, entryActions(snapshot));
   }
 
-  /** A snapshot differs from another of the same state value by its context only, so each is resolved once. */
+  /** Snapshots with the same state value differ only in their context, so each value is resolved once. */
   private resolve({ value, context }: State<Context>): AnyMachineSnapshot {
     const key = typeof value === 'string' ? value : JSON.stringify(value);
     let resolved = this.resolved.get(key);
@@ -160,13 +161,13 @@ export class Stepper<Context = AnyType, Event extends AnyEventObject = AnyEventO
   }
 }
 
-/** The declared entry actions of all active states, in document order, with their parameters worked out. */
+/** The declared entry actions of all active states, in document order, with their parameters evaluated. */
 function entryActions(snapshot: AnyMachineSnapshot): RequestedAction[] {
   const asked: RequestedAction[] = [];
   const input = { context: snapshot.context, event: { type: 'record.loaded' } };
   for (const node of snapshot._nodes as Untyped[]) {
     for (const action of node.entry) {
-      // A named assign or enqueueActions has done its work in the step that entered the state.
+      // A named assign or enqueueActions already ran in the step that entered the state.
       if ((snapshot.machine.implementations.actions[action.type ?? action] as Untyped)?.resolve) continue;
       if (typeof action === 'string') asked.push({ type: action });
       else if (typeof action === 'object') {

@@ -1,6 +1,6 @@
-// What happens to an actor whose decision throws: its state is kept, the message is tried again after a growing delay,
-// and after `intensity` failures within `periodMs` the actor is quarantined. Quarantine is per actor: every other one
-// goes on. An effect that fails is no error of the actor and never comes here.
+// The supervision policy for an actor whose step throws. Its state is kept and the message is retried with backoff.
+// After `intensity` failures within `periodMs` the actor is quarantined, which does not affect other actors. A failed
+// effect is not a failure of the actor and is not supervised.
 
 import { backOff } from '../../../schemas/back-off.ts';
 import type { ActorLimits } from '../registry/definition.ts';
@@ -18,7 +18,7 @@ export class Supervision {
     this.limits = limits;
   }
 
-  /** Judges a failure that happened at `nowMs` (monotonic). */
+  /** Records a failure at `nowMs` (monotonic), and chooses between retry and quarantine. */
   failed(nowMs: number): Verdict {
     this.failures = this.failures.filter((at) => nowMs - at < this.limits.periodMs);
     this.failures.push(nowMs);

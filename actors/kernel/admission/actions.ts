@@ -12,7 +12,7 @@ import type { AdmissionHost, AdmissionRequest, Operation } from './plugin.ts';
 
 type Action = readonly [Operation, subresource: string, apiVersion: string, kind: string];
 
-/** By the verb of the NATS API. */
+/** Keyed by the verb of the NATS API. */
 const ACTIONS: Readonly<Record<string, Action>> = {
   attach: ['CONNECT', 'attach', 'v1', 'PodAttachOptions'],
   evict: ['CREATE', 'eviction', 'policy/v1', 'Eviction'],

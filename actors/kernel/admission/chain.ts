@@ -55,14 +55,14 @@ export function runPhase(
   }
 }
 
-/** The body of an action, such as a Scale, is checked by its verb instead. */
+/** Decodes a mutated object. The body of an action, such as a Scale, is checked by its verb instead. */
 export function decodeMutated(value: unknown, { kind, object }: AdmissionRequest): KubeObject {
   return object.kind === kind.kind
     ? orThrow(decodeObject(value, { strict: false, kind })).object
     : (value as KubeObject);
 }
 
-/** Gives what webhooks added, such as a sidecar, the defaults of the built-in plugins. */
+/** Reruns the built-in plugins, so that fields added by webhooks, such as a sidecar, get their defaults. */
 export async function mutateAgain(
   chain: readonly AdmissionPlugin[],
   request: PendingRequest,

@@ -1,4 +1,4 @@
-// How admission plugins look up other objects and deny a request.
+// Helpers for admission plugins: look up other objects and deny a request.
 import { type ActorId, fromToken, keyOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';

@@ -3,7 +3,7 @@
 import type { Clock } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
-/** How long the validations of one source may run before the host does something else. */
+/** How long the validations of one source may run before they yield to other work. */
 const SLICE_MS = 50;
 const MAX_WAIT_MS = 5_000;
 
@@ -29,7 +29,7 @@ export async function paced<T>(clock: Clock, source: object, validate: () => T):
   } finally {
     const tookMs = clock.monotonic() - startedAt;
     lane.busyMs += tookMs;
-    // Pausing for as long as the last one took leaves half the time to others, and hardly slows cheap validations.
+    // A pause as long as the last validation leaves half the time for other work, and barely slows cheap validations.
     if (lane.busyMs > SLICE_MS) {
       lane.busyMs = 0;
       lane.pause = clock.sleep(Math.max(1, tookMs)).then(() => {

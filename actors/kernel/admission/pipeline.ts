@@ -1,4 +1,4 @@
-// The admission pipeline. It runs in the turn of the actor that is written, so it covers every write, whoever sent it:
+// The admission pipeline. It runs in the target actor's turn, so it covers the writes of every sender:
 //
 //   merge and decode → mutating plugins → schema validation → limits → validating plugins → decide → claims → reserve
 import { asTroupeError } from '../../../messaging/envelope.ts';
@@ -111,7 +111,7 @@ function startVerb(
     nowMs,
     uid: current ? '' : world.random.uuid(),
   });
-  // Users decide what these cost to validate.
+  // Users write the schemas and rules of these kinds, so validating them can be expensive.
   const isPaced =
     kind.jsonSchema !== undefined || /^(apiextensions|admissionregistration)\./.test(kind.apiVersion);
   return <T>(value?: unknown) =>
@@ -132,7 +132,7 @@ function resume<T>(steps: Generator<unknown, unknown, unknown>, value?: unknown)
   return orRefuse(() => steps.next(value).value as T);
 }
 
-/** An exception fails the request. Only the faults of its machine in a real write count against an actor. */
+/** Turns an exception into a failed request. Only a machine fault in a real write counts towards quarantine. */
 function orRefuse<T>(work: () => T): T {
   try {
     return work();

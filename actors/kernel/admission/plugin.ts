@@ -1,4 +1,4 @@
-// Admission plugins: what a kind's definition contributes to the writes of any kind.
+// The interface of admission plugins. A kind's definition can supply plugins for the writes of any kind.
 
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
@@ -13,7 +13,7 @@ export const WEBHOOK_ORDER = 100;
 
 export type Operation = 'CREATE' | 'UPDATE' | 'DELETE' | 'CONNECT';
 
-/** What a plugin can use of the host that admits the request. */
+/** The parts of the admitting host that a plugin can use. */
 export interface AdmissionHost {
   readonly world: World;
   readonly cluster: string;
@@ -22,13 +22,13 @@ export interface AdmissionHost {
   readonly registry: { readonly all: readonly { readonly kind: Kind }[] };
   /** Records Kubernetes Events. */
   readonly notes: Notes;
-  /** Do not ask the actor that is being written: its mailbox waits for the plugin. */
+  /** Do not send a request to the actor that is being written: its mailbox is blocked until the plugin returns. */
   readonly router: Router;
 }
 
 export interface AdmissionRequest<T = UntypedObject> {
   readonly id: ActorId;
-  /** In the version of the request. */
+  /** The kind in the API version of the request. */
   readonly kind: Kind;
   /** The storage version, which lists the served ones. */
   readonly storedKind: Kind;
@@ -70,7 +70,7 @@ export interface AdmissionPlugin<T = AnyType> {
   readonly kinds?: readonly string[];
   /** Default: CREATE and UPDATE, also of the status. CONNECT adds all the subresources in actions.ts. */
   readonly operations?: readonly Operation[];
-  /** False while the plugin has nothing to do, which saves preparing an action's request. */
+  /** Return false while the plugin has nothing to do, so that an action's admission request is not built. */
   isActive?(host: AdmissionHost): boolean;
   /** Lower runs first in each phase. Default 0; webhooks have 100. */
   readonly order?: number;

@@ -1,5 +1,5 @@
-// A sender repeats its request every few seconds and stops listening for earlier replies. A commit is found again in
-// the record, but a slow denial or dry run would start over each time. Its result is kept for the next repetition.
+// Caches slow admission results. A sender retries every few seconds and ignores replies to earlier attempts. A
+// committed result is found in the record, but a slow denial or dry run would restart on every retry.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import type { TroupeError } from '../../../schemas/errors.ts';
@@ -8,12 +8,12 @@ import { admit } from './pipeline.ts';
 
 const SLOW_MS = 1_000;
 const KEEP_MS = 3_000;
-/** Each holds at most one object. */
+/** The maximum number of cached results. Each holds at most one object. */
 const MAX_KEPT = 64;
 
 const byHost = new WeakMap<object, Map<string, Promise<Decision>>>();
 
-/** {@link admit}, unless the same request has just had a slow result. */
+/** Calls {@link admit}, unless a slow result of the same request is cached. */
 export const admitOnce: typeof admit = (actor, mail, loaded, host, step) => {
   const idOf = () => JSON.stringify([keyOf(actor.id), mail.id, mail.event.type, mail.user?.username]);
   const known = byHost.get(host)?.get(idOf());

@@ -1,4 +1,4 @@
-// The events of one watch that wait for a conversion webhook. They are converted in batches and stay in order.
+// Queues the events of one watch for a conversion webhook. They are converted in batches and stay in order.
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { ConvertAll } from '../../../schemas/kind.ts';
@@ -14,7 +14,7 @@ interface Waiting {
 }
 
 export class ConversionQueue {
-  /** Resolves when the queue is empty; undefined while it is. */
+  /** Resolves when the queue has drained; undefined while it is empty. */
   draining: Promise<void> | undefined;
   bytes = 0;
   private readonly waiting: Waiting[] = [];

@@ -1,6 +1,5 @@
-// The public door: the API's verbs as a NATS micro service, JSON in and JSON out. Any host serves any request: writes
-// go to the actor's mailbox, reads where reads.ts looks, streams to the node that runs the pod. It keeps no state of
-// its own.
+// The NATS API: a stateless NATS micro service that serves the API verbs in JSON. Any host serves any request. It sends
+// writes to the actor's mailbox, reads to reads.ts, and streams to the node that runs the pod.
 
 import { sharedEnding } from '../../../messaging/ending.ts';
 import {
@@ -52,13 +51,13 @@ export interface DoorOptions {
   readonly host: VerbHost & ActivationHost;
   readonly events: Bucket;
   readonly inspector: Inspector;
-  /** Without them nodes are not served. */
+  /** The authorization rules for nodes. Without them, requests from nodes are not served. */
   readonly nodeRules?: NodeRules;
 }
 
 const READS = ['get', 'list', 'watch', 'history', 'usage', 'inspect'] as const;
 const STREAMS = ['logs', 'exec', 'attach', 'portforward'] as const;
-/** Verbs that may be about many objects. */
+/** Verbs that can address a collection. */
 const MANY = new Set(['list', 'watch', 'usage', 'inspect']);
 /** Requests up to this size are served while large ones are refused, so that nodes and reads keep working. */
 const SMALL_REQUEST_BYTES = 16 * 1024;
@@ -73,7 +72,7 @@ export class Door {
   private readonly reads: Reads;
   private readonly past: PastReads;
   private service: Subscription | undefined;
-  /** Requests that have not been answered; streams are not among them. */
+  /** Requests in flight, excluding streams. */
   private readonly underWay = new Set<Promise<void>>();
   private requestBytes = 0;
 
@@ -107,7 +106,7 @@ export class Door {
     );
   }
 
-  /** Takes nothing new; resolves when every request that came has been answered. Watches and lists end with `close`. */
+  /** Stops accepting requests, and resolves when all pending ones are answered. Watches continue until `close`. */
   async drain(): Promise<void> {
     await this.service?.drain();
     while (this.underWay.size > 0) await Promise.all(this.underWay);
@@ -157,7 +156,7 @@ export class Door {
     this.telemetry.finished(address, startedAt, fault, span);
   }
 
-  /** Never throws: nobody stands behind it who could hear. */
+  /** Replies with an error. Never throws, because no caller could handle the exception. */
   private refuse(message: Message, fault: TroupeError): void {
     try {
       if (isStreamed(message.subject)) message.respond(new Uint8Array(), endOf(fault));
@@ -186,7 +185,7 @@ export class Door {
     const user = node === undefined ? userOf(message.headers) : undefined;
     const isPast = isPastRead(address.verb, options);
     if (node !== undefined) {
-      // The rules for nodes read a patch as a merge patch.
+      // The node authorization rules interpret every patch as a merge patch.
       if (options.patchType) throw new TroupeError('FORBIDDEN', `node "${node}" can only send merge patches`);
       const epoch = numberOf(message.headers[HEADER.epoch]);
       const asked = { ...address, options, body: decode(message.data), epoch };
@@ -250,7 +249,7 @@ export class Door {
     return acceptsBatch ? asBatch(reply, kind, this.options.host.world.bus.maxPayloadBytes) : reply;
   }
 
-  /** A `resourceVersion` that is not one of the object's own is read like `asOf`. */
+  /** A `resourceVersion` at which the object itself did not change is treated like `asOf`. */
   private async get(kind: Kind, address: ApiAddress, options: Options): Promise<Reply> {
     try {
       const reply = await this.reads.get(address, options);
@@ -283,7 +282,7 @@ export class Door {
     return kind;
   }
 
-  /** A verb that only kinds have that say so. */
+  /** Performs a kind-specific verb, which the kind's definition must declare. */
   private async performOwn(
     { verb, ...id }: ApiAddress,
     message: Message,
@@ -311,7 +310,7 @@ export class Door {
     return { value, headers: headersOf({ warnings }) };
   }
 
-  /** The node that runs the pod streams straight to whoever asked. */
+  /** Forwards a stream request to the pod's node, which streams directly to the client. */
   private async stream(address: ApiAddress, message: Message, user?: UserInfo): Promise<void> {
     const { host } = this.options;
     const { verb, plural } = address;
@@ -327,7 +326,7 @@ function isStreamed(subject: string): boolean {
   return /\.api\.(watch|logs|exec|attach|portforward)\./.test(subject);
 }
 
-/** The headers that end a stream with an error. */
+/** The headers that close a stream with an error. */
 export function endOf(error: TroupeError): Headers {
   return { ...errorHeaders(error), [HEADER.end]: JSON.stringify(statusOf(error)) };
 }

@@ -7,7 +7,7 @@ import type { Reply } from './reads.ts';
 
 const HEADERS_BYTES = 4_096;
 
-/** The page stays as it is if its implied `managedFields` would not fit in a message. */
+/** Returns the page unchanged if it would not fit in a message with its implied `managedFields`. */
 export function asBatch(page: Reply, kind: Kind, maxPayloadBytes: number): Reply {
   const { metadata, items } = page.value as { metadata: object; items: KubeObject[] };
   const data = encode(items.map((object) => withImpliedManager(object, kind)));

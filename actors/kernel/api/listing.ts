@@ -1,5 +1,5 @@
-// Selects the objects of a list or watch by namespace, labels and fields. Selectors are never ignored:
-// a list that shows too much makes a pruning client delete the innocent.
+// Selects the objects of a list or watch by namespace, labels and fields. Selectors are never ignored, because a list
+// with extra objects would make a pruning client delete them.
 
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
@@ -20,7 +20,7 @@ export interface Criteria {
   readonly namespace: string;
   readonly labels: Selector | undefined;
   readonly fields: FieldSelector | undefined;
-  /** Equal for criteria that were written the same. */
+  /** A cache key that is equal for textually identical criteria. */
   readonly id: string;
 }
 

@@ -10,12 +10,12 @@ import { isTooDeep } from '../../../schemas/validate.ts';
 
 export { LAST_APPLIED };
 
-/** Kubernetes' limit on annotations. A larger document is noted without values: only keys decide what is removed. */
+/** Kubernetes' limit on annotations. A larger manifest is recorded without values, since only keys decide removals. */
 const MAX_NOTED_BYTES = 256 * 1024;
 
 /**
- * The object after `apply`: what the document says, less what the last document said and this one does not. `noted`
- * is the document as it may be noted on the object; for what is to be removed only its keys count.
+ * Returns the object after `apply`: sets the manifest's fields, and removes those that only the previous manifest had.
+ * `recorded` is the form of the manifest to store in the annotation. Only its keys decide what is removed.
  */
 export function applyDocument(current: KubeObject, document: KubeObject, noted = document): KubeObject {
   const kind = kindOf(current);
@@ -39,7 +39,7 @@ export function applyDocument(current: KubeObject, document: KubeObject, noted =
   return isNoted ? merged : withLastApplied(merged, noted);
 }
 
-/** Notes the document on the object for the next `apply`. */
+/** Stores the manifest in the object's last-applied annotation, for the next `apply`. */
 export function withLastApplied(object: KubeObject, document: KubeObject): KubeObject {
   // Validation reports the wrong type.
   if (!isPlainObject(object.metadata.annotations ?? {})) return object;
@@ -62,7 +62,7 @@ function noteOf(document: KubeObject): string {
   });
 }
 
-/** With sorted keys and Go's escapes, so that kubectl finds the annotation unchanged. */
+/** Serializes with sorted keys and Go's escapes, so that kubectl finds the annotation unchanged. */
 function kubectlJson(document: KubeObject): string {
   const sorted = (value: unknown): string => {
     if (Array.isArray(value)) return `[${value.map(sorted)}]`;
@@ -76,7 +76,7 @@ function kubectlJson(document: KubeObject): string {
   );
 }
 
-/** The manifest without what an export adds. It always has annotations, so that a merge keeps those of others. */
+/** The manifest without the fields that an export adds. It always has annotations, so a merge keeps existing ones. */
 function bare({ status: _status, ...document }: KubeObject): KubeObject {
   const given = document.metadata?.annotations ?? {};
   const annotations = isPlainObject(given) ? { ...given, [LAST_APPLIED]: undefined } : given;
@@ -89,7 +89,7 @@ function bare({ status: _status, ...document }: KubeObject): KubeObject {
   return { ...document, metadata } as unknown as KubeObject;
 }
 
-/** The document that was applied last; undefined when none can be read. */
+/** The last applied manifest; undefined if the annotation is missing or invalid. */
 export function lastApplied(object: KubeObject): KubeObject | undefined {
   const text = object.metadata.annotations?.[LAST_APPLIED];
   if (text === undefined) return undefined;

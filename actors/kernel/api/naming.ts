@@ -1,15 +1,15 @@
-// The name of an object that is to be made: the one given, or one made up from `generateName`. A request that comes
-// again makes up the same name, so that it makes one object. Pure.
+// Resolves the name of a new object: the given name, or one generated from `generateName`. A retried request generates
+// the same name, so it creates only one object. Pure.
 import { hashOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 
-/** Kubernetes' bounds: of any name, of what a generated one begins with, and its random end. */
+/** Kubernetes' lengths: the maximum name, the maximum generated prefix, and the random suffix. */
 const MAX_NAME = 253;
 const MAX_PREFIX = 58;
 const TAIL = 5;
 
-/** `randomTail`: the end of a name made up for a request without identity. */
+/** `randomTail` generates the suffix for a request that has no ID. */
 export function named(
   verb: string,
   { name }: { readonly name: string },
@@ -35,7 +35,7 @@ export function named(
   return { name: made, body: { ...document, metadata: { ...document.metadata, name: made } } };
 }
 
-/** The name that is made up for a request with this identity: always the same. */
+/** Generates a name deterministically from the request ID. */
 export function generatedName(prefix: string, id: string): string {
   const tail = (hashOf(id) % 36 ** TAIL).toString(36).padStart(TAIL, '0');
   return prefix.slice(0, MAX_PREFIX) + tail;

@@ -1,12 +1,12 @@
-// What else a host hears from nodes, beside mail and requests to the door: news about their pods, which it passes on
-// when they are theirs to tell, and questions about the cluster itself. Any host serves any node.
+// Handles the node messages that are neither actor messages nor API requests. It authorizes and forwards facts about a
+// node's pods, and answers requests for the cluster's configuration. Any host serves any node.
 import { asTroupeError, encode, respondError } from '../../../messaging/envelope.ts';
 import type { Bus, Message, Subscription, Trace } from '../../../messaging/ports.ts';
 import { parseNodeFact, parseNodeQuestion, type Subjects } from '../../../messaging/subjects.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { NodeRules } from './node-rules.ts';
 
-/** Hosts share what is said. */
+/** The queue group that spreads these messages over the hosts. */
 const GROUP = 'q';
 
 /** The address ranges of a cluster, in CIDR notation. */
@@ -15,7 +15,7 @@ export interface ClusterNetworks {
   readonly serviceNetwork: string;
 }
 
-/** What a node must know of its cluster before it can speak to actors. */
+/** The cluster configuration that a node needs before it can send messages to actors. */
 export interface ClusterShape {
   readonly cluster: string;
   readonly shards: number;
@@ -54,7 +54,7 @@ export class NodeDesk {
     this.open = [];
   }
 
-  /** News of somebody else's pod is dropped: nobody waits for an answer. */
+  /** Drops a fact about another node's pod without an error reply, since facts have no reply subject. */
   private async passOn(message: Message): Promise<void> {
     const { bus, rules, subjects, trace } = this.options;
     try {

@@ -1,25 +1,25 @@
-// The port behind which it is decided what a node may say: the kernel knows who speaks, from the subject, and asks here
-// whether that node may. What nodes are is not the kernel's: the rules are in actors/access/node-authorizer.
+// The port for node authorization. The kernel takes the node's name from the subject and asks these rules whether the
+// message is allowed. The rules are implemented in actors/node/authority.
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
 import type { View } from '../store/view.ts';
 
-/** A request to the door, as far as rules look into it. */
+/** The parts of an API request that the rules inspect. */
 export interface Asked extends ActorId {
   readonly verb: string;
   readonly options: Readonly<Record<string, unknown>>;
   readonly body: unknown;
-  /** As the node says it; see {@link epochOf}. */
+  /** The epoch that the node sent; see {@link epochOf}. */
   readonly epoch?: number;
 }
 
 /**
- * Each throws FORBIDDEN, in Kubernetes' words, for what the node may not, and NAME_TAKEN when another machine is the
- * node by now.
+ * Each method throws FORBIDDEN, with Kubernetes' wording, if the node is not authorized, and NAME_TAKEN if another
+ * machine has since registered with the node's name.
  */
 export interface NodeRules {
   mayAsk(node: string, asked: Asked): Promise<void>;
-  /** A promise only for what has to be looked up: all else is judged at once, and so stays in the order it was told. */
+  /** Returns a promise only if a lookup is needed. Other events are checked synchronously, which keeps their order. */
   mayTell(
     node: string,
     id: ActorId,
@@ -29,10 +29,10 @@ export interface NodeRules {
   mayAnnounce(node: string, id: ActorId, fact: string): Promise<void>;
 }
 
-/** Makes the rules of one host, over what it sees. */
+/** Creates the rules for one host, from its view and bucket. */
 export type NodeRulesOf = (seen: { readonly view: View; readonly bucket: Bucket }) => NodeRules;
 
-/** Which machine is the node by now, as a number that grows with each; undefined: nobody has claimed its name. */
+/** The node's epoch, which increases each time a machine registers with its name. Undefined if none has. */
 export function epochOf(view: View, node: string): number | undefined {
   const key = keyOf({ plural: 'nodes', namespace: '', name: node });
   const { epoch } = (view.get(key)?.record.actor.context ?? {}) as { epoch?: unknown };

@@ -10,13 +10,13 @@ import { presentRecord } from '../store/record.ts';
 import type { View } from '../store/view.ts';
 import { type Criteria, selected } from './listing.ts';
 
-/** What an object gains in a list: its resourceVersion and a comma. */
+/** The bytes that a list adds to each object: its resourceVersion and a comma. */
 export const ITEM_BYTES = 48;
 const CACHE_BYTES = 32 * 1024 * 1024;
 const CACHED_LISTS = 256;
-/** Of a message's bytes, what a list may fill; the rest is for its frame. */
+/** The fraction of a message that list items may fill. The rest is for the envelope. */
 const LIST_SHARE = 0.9;
-/** Larger pages would keep the host from other work for too long. */
+/** Larger pages would block the host for too long. */
 const PAGE_BYTES = 1_048_576;
 
 export function pageBytes(bus: { readonly maxPayloadBytes: number }): number {
@@ -34,9 +34,9 @@ export interface Position {
 export interface PageRequest {
   readonly criteria: Criteria;
   readonly after: string | undefined;
-  /** 0: as many as fit. */
+  /** The maximum number of items; 0 for as many as fit. */
   readonly limit: number;
-  /** A page always has one object, even a larger one. */
+  /** A page always has at least one object, even if it exceeds this size. */
   readonly maxBytes: number;
 }
 
@@ -97,7 +97,7 @@ function indexAfter(keys: readonly string[], after: string): number {
   return low;
 }
 
-/** A space sorts before every character of a key, so a host that takes the token for a key continues correctly. */
+/** A space sorts before every key character, so an older host that reads the token as a key continues correctly. */
 export function tokenOf(key: string, revision: number): string {
   return Buffer.from(`${key} ${revision}`).toString('base64url');
 }

@@ -4,7 +4,7 @@ import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { VerbContext } from './verb-context.ts';
 
-/** A request for an object that was here before under this name is not for this one. */
+/** Rejects a request that is meant for an earlier object with the same name. */
 export function checkUid(expected: string | undefined, { metadata }: KubeObject): void {
   if (!expected || expected === metadata.uid) return;
   const message = `Precondition failed: UID in precondition: ${expected}, UID in object meta: ${metadata.uid}`;
@@ -14,7 +14,7 @@ export function checkUid(expected: string | undefined, { metadata }: KubeObject)
 export function checkRevision(expected: string | undefined, context: VerbContext): void {
   const current = context.current;
   if (!expected || !current) return;
-  // The object was the same at every revision since its last change.
+  // Every revision since the object's last change is a valid resourceVersion for it.
   const { revision, actor } = current;
   if (Number(expected) >= (actor?.objectRevision ?? revision) && Number(expected) <= revision) return;
   const { plural, name } = context.id;

@@ -1,6 +1,6 @@
-// The API's reads. Each sees every write acknowledged before it, or fails: single objects come from a confirmed stream
-// leader, lists and watches from the view once it has all that this leader has. The exception is `resourceVersion=0`,
-// which a recently confirmed view answers, with a warning, while the store does not.
+// Serves get, list and watch. A read sees every write that was acknowledged before it, or fails. A get reads from a
+// confirmed stream leader; lists and watches read the view after it has caught up with that leader. The exception is
+// `resourceVersion=0`: while the store is unavailable, a recently confirmed view answers it, with a warning.
 
 import { HEADER } from '../../../messaging/envelope.ts';
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
@@ -59,7 +59,7 @@ export class Reads {
         : this.newest(id, bucket);
     const entry = await read.catch(withoutLeader);
     if (!entry && revision > 0) {
-      // Later commits of actor state may have displaced the entry of the object's current version.
+      // Later commits of actor state may have pushed the entry of the object's current version out of the history.
       const value = await this.object(id);
       if (value.metadata.resourceVersion === String(revision)) return { value };
     }
@@ -67,7 +67,7 @@ export class Reads {
     return { value: presentRecord(decodeRecord(entry.value, key), entry.revision) };
   }
 
-  /** A deposed leader can answer before the confirmed one. The read is repeated if the view has a newer value. */
+  /** Reads the latest entry. A former leader can reply first, so the read is retried if the view has a newer value. */
   private async newest(id: ActorId, bucket: BucketReader): Promise<Entry | undefined> {
     const { world, limits, view } = this.host;
     const key = keyOf(id);
@@ -81,12 +81,12 @@ export class Reads {
     }
   }
 
-  /** The object itself. */
+  /** Gets the current object. */
   async object(id: ActorId): Promise<KubeObject> {
     return (await this.get(id, {})).value as KubeObject;
   }
 
-  /** One page. Errors: `GONE` for an expired snapshot, `TIMEOUT` for a resource version in the future. */
+  /** Returns one page. Errors: `GONE` for an expired snapshot, `TIMEOUT` for a resource version in the future. */
   async list(kind: Kind, criteria: Criteria, options: Options): Promise<Reply> {
     const { bus, clock } = this.host.world;
     const position = positionOf(options.continue, kind.plural);
@@ -103,7 +103,7 @@ export class Reads {
     }
     const exact = isExact ? version : position?.revision;
     const least = exact ?? version;
-    // A later page belongs to the snapshot of the first, whatever the store has now.
+    // Later pages use the snapshot of the first page, regardless of newer writes.
     const started = position?.revision === undefined ? undefined : await this.startedView(kind.plural);
     const { view, headers } =
       started?.isWhole && started.revision >= least
@@ -120,7 +120,7 @@ export class Reads {
     return { value, headers };
   }
 
-  /** Ends with the client, or with `signal`. */
+  /** Streams until the client disconnects or `signal` aborts. */
   async watch(kind: Kind, criteria: Criteria, options: Options, given: Sent): Promise<void> {
     const { bus, clock, random } = this.host.world;
     if (options.resourceVersionMatch === 'Exact') {
@@ -145,7 +145,10 @@ export class Reads {
     return plural === 'events' ? this.events.startedView : this.host.view;
   }
 
-  /** The view once it has all that is stored, after a short wait for `least`. `headers` warn of a stale one. */
+  /**
+   * Returns the view after it has caught up with the store, and waits briefly for `minRevision`. `headers` has a
+   * warning if the view is stale.
+   */
   private async viewFor(plural: string, least: number, mayBeStale: boolean): Promise<Confirmed> {
     const view = plural === 'events' ? await this.events.view() : this.host.view;
     const confirmed = view.freshness.confirm();
@@ -165,7 +168,7 @@ interface Confirmed {
   readonly headers?: Headers;
 }
 
-/** Where a watch came from and what ends it. */
+/** The request that opened a watch, and the signal that stops it. */
 interface Sent {
   readonly message: Message;
   readonly signal: AbortSignal;

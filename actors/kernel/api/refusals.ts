@@ -1,5 +1,5 @@
-// The API refuses some writes before they reach their actor. If such a request has other copies, one of them may have
-// passed earlier or may pass later, so only the actor can make the refusal final.
+// The API rejects some writes before they reach their actor. If such a request was retried, another attempt may have
+// passed earlier or may pass later, so only the actor can make the rejection final.
 import { statusOf } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import { isFinal, isRefusal } from '../../../messaging/outcome.ts';
@@ -8,7 +8,7 @@ import { REFUSED } from '../activation/decide.ts';
 import type { Done } from '../sharding/asking.ts';
 import type { Router, Sender } from '../sharding/router.ts';
 
-/** Resolves to the reply of an earlier copy that was applied. Otherwise it throws the refusal, or `TIMEOUT`. */
+/** Resolves to the reply of an earlier attempt that was applied. Otherwise it throws the rejection, or `TIMEOUT`. */
 export async function settleRefusal(
   router: Router,
   target: ActorId,

@@ -1,4 +1,4 @@
-// What the headers of a message say, read with suspicion: anybody may send anything. Every refusal is BAD_REQUEST.
+// Parses and validates the headers of a request, which are untrusted input. All errors are BAD_REQUEST.
 
 import { decode, HEADER } from '../../../messaging/envelope.ts';
 import type { Headers, Message } from '../../../messaging/ports.ts';
@@ -11,7 +11,7 @@ import {
 } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 
-/** Ids and senders are kept in records; longer ones would fill them. */
+/** IDs and sender names are stored in records, so their length is limited. */
 const MAX_ID = 256;
 const MAX_SENDER = 1_024;
 
@@ -35,14 +35,14 @@ export function optionsOf(headers: Headers): Options | undefined {
   return options as Options;
 }
 
-/** The id of the message; undefined when it has none. */
+/** The message ID, if it has one. */
 export function idOf(headers: Headers): string | undefined {
   return bounded(headers, HEADER.id, MAX_ID);
 }
 
 /**
- * How the copies of a write are recognised. Undefined without an ID, since the sender cannot repeat it then.
- * Errors: `BAD_REQUEST`.
+ * The identity by which duplicates of a write are detected. Undefined without an ID, since the sender cannot retry
+ * then. Errors: `BAD_REQUEST`.
  */
 export function identityOf(headers: Headers): Identity | undefined {
   const session = headers[HEADER.session] || 'key';
@@ -55,7 +55,7 @@ export function senderOf(headers: Headers): string | undefined {
   return bounded(headers, HEADER.from, MAX_SENDER);
 }
 
-/** A number in a header; undefined when there is none, or it is none. */
+/** Parses a numeric header; undefined if it is missing or not a number. */
 export function numberOf(text: string | undefined): number | undefined {
   const value = text === undefined || text === '' ? Number.NaN : Number(text);
   return Number.isFinite(value) ? value : undefined;

@@ -1,5 +1,5 @@
-// How large an object may be. The limit leaves room in a NATS message for the actor's state and for headers, so that an
-// object that was accepted can be read, listed, changed and deleted.
+// Object size limits. They leave room in a NATS message for the actor's state and for headers, so that every accepted
+// object can be read, listed, changed and deleted.
 import { OWN_MAX_PAYLOAD_BYTES, payloadAdvice } from '../../../messaging/checks.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -10,7 +10,7 @@ const RESERVE_BYTES = 8 * 1024;
 /** Validation limits their values to 1 MiB, which JSON escapes can make six times as long. */
 const CONFIG_PLURALS: readonly string[] = ['configmaps', 'secrets'];
 
-/** Errors: `TOO_LARGE` for more JSON than an object of this kind may have. */
+/** Errors: `TOO_LARGE` if the JSON exceeds the limit for this kind. */
 export function checkKindSize({ plural, name }: ActorId, bytes: number): void {
   const limit = CONFIG_PLURALS.includes(plural) ? OWN_MAX_PAYLOAD_BYTES : MAX_OBJECT_BYTES;
   if (bytes <= limit) return;

@@ -1,5 +1,5 @@
-// What the door passes on to a node that is to open a stream: which node, which pod, which container. Pure; refuses in
-// Kubernetes' words what no node could do.
+// Resolves a stream request (logs, exec, attach, port-forward) to its node, pod and container. Pure. Invalid requests
+// are rejected with Kubernetes' messages.
 import { checkedOptions, STREAM_OPTIONS } from '../../../messaging/verb-options.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -20,7 +20,7 @@ export function streamOrder(verb: string, pod: KubeObject, asked: unknown): { no
   if (asked !== undefined && (typeof asked !== 'object' || asked === null || Array.isArray(asked))) {
     throw bad('the body of the request must be an object');
   }
-  // The subject names the pod, whatever the body says.
+  // The subject identifies the pod, so the body cannot override it.
   const options = { ...asked, uid: undefined, namespace: undefined, name: undefined };
   const given = checkedOptions(verb, options, STREAM_OPTIONS[verb]);
   const target = { ...given, uid, namespace, name };
@@ -30,7 +30,7 @@ export function streamOrder(verb: string, pod: KubeObject, asked: unknown): { no
   return { node: spec.nodeName, body };
 }
 
-/** The container that is meant: the one named, the one marked as default, the only one. */
+/** Selects the named container, else the annotated default, else the only one. */
 function containerOf(pod: KubeObject, spec: PodSpec, asked: unknown): string {
   const own = (spec.containers ?? []).map(({ name }) => name);
   const all = [

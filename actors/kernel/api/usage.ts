@@ -1,5 +1,6 @@
-// The `usage` verb of the door: what pods or nodes use now, in Kubernetes' metrics shapes. Asks the nodes that hold
-// such pods, some at a time and within a bound; one that does not answer is named in a warning and left out.
+// The `usage` verb: the current resource usage of pods or nodes, in the format of the Kubernetes metrics API. It
+// queries the nodes with limited concurrency and one overall timeout. A node that does not reply is omitted, with a
+// warning.
 
 import { answerOf, encode, HEADER } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
@@ -25,7 +26,7 @@ interface Usage {
   readonly warnings: readonly string[];
 }
 
-/** Of the one pod or node that is named, or of those that a list with these options would show. */
+/** Returns the usage of the named pod or node, or of all that a list with these options would return. */
 export async function usageReply(
   host: VerbHost,
   kind: Kind,
@@ -45,7 +46,7 @@ export async function usageReply(
   return { value: list, headers: warnings.length > 0 ? { [HEADER.warning]: JSON.stringify(warnings) } : {} };
 }
 
-/** Of the pods given that run; those of which their node knows nothing yet are left out. */
+/** The usage of the running pods. A pod that its node has not measured yet is omitted. */
 async function usageOfPods(host: VerbHost, pods: readonly KubeObject[]): Promise<Usage> {
   const running = pods.filter((pod) => pod.status?.phase === 'Running' && nodeOf(pod) !== undefined);
   const { answers, warnings } = await askNodes(host, new Set(running.map((pod) => nodeOf(pod)!)));
@@ -122,7 +123,7 @@ async function askNodes(host: VerbHost, names: ReadonlySet<string>): Promise<Ask
   return { answers, warnings: warnings.sort() };
 }
 
-/** All nodes together have so long: those not asked by then are as good as silent. */
+/** All nodes share one deadline. A node that is not queried by then counts as not responding. */
 async function askNode({ world, subjects }: VerbHost, node: string, endsAt: number): Promise<NodeUse> {
   const { bus, clock } = world;
   const timeoutMs = endsAt - clock.monotonic();

@@ -1,4 +1,4 @@
-// Validates the object of a write against its kind, as the request's `fieldValidation` asks.
+// Validates the object of a write against its kind, according to the request's `fieldValidation`.
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
@@ -7,7 +7,7 @@ import { checkDecoded, decodeObject, type Validated } from '../../../schemas/val
 import { LAST_APPLIED } from './merge.ts';
 import type { VerbRequest } from './verb-request.ts';
 
-/** Yields a decoded object to the mutating admission plugins, and is sent their result. */
+/** Yields a decoded object to the mutating admission plugins, and receives their result. */
 export type Admitting<T> = Generator<KubeObject, T, KubeObject>;
 
 export function* check(

@@ -1,4 +1,4 @@
-// What a write verb knows besides its request.
+// The inputs of a write verb besides its request.
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { ActorDefinition } from '../registry/definition.ts';

@@ -1,7 +1,7 @@
-// The write verbs of the API, and a request for one.
+// The write verbs of the API and their request type.
 import type { PatchType } from '../../../schemas/patch/patched.ts';
 
-/** Events that every actor understands; the kernel turns them into `object.created`, `.changed`, `.deleted`. */
+/** Every actor accepts these verbs. The kernel turns them into `object.created`, `.changed` and `.deleted`. */
 export const VERBS = ['create', 'apply', 'replace', 'patch', 'delete'] as const;
 export type Verb = (typeof VERBS)[number];
 
@@ -12,13 +12,13 @@ export interface VerbRequest {
     readonly fieldValidation?: 'Strict' | 'Warn' | 'Ignore';
     readonly dryRun?: boolean;
     readonly resourceVersion?: string;
-    /** `status`: a patch is for the object's status alone. */
+    /** With `status`, a patch applies only to the object's status. */
     readonly subresource?: string;
     /** The format of a patch. Default `merge`. */
     readonly patchType?: PatchType;
-    /** `apply` as one of several who each own fields. */
+    /** Makes `apply` a server-side apply, which tracks field ownership. */
     readonly serverSide?: boolean;
-    /** Who changes the object, and whether he takes over what others own. */
+    /** The name of the field manager. `force` takes over fields that other managers own. */
     readonly fieldManager?: string;
     readonly force?: boolean;
   };

@@ -1,6 +1,6 @@
-// What the API's verbs do to an object: create, apply, replace, patch, delete. Pure: the record before and the request
-// give the object after and the event the actor's machine hears. Kubernetes' rules for metadata live here, once, for
-// every kind: uid, generation, timestamps, finalizers, resourceVersion.
+// The write verbs: create, apply, replace, patch and delete. Pure: from the stored record and the request, each
+// computes the new object and the event for the actor's machine. Kubernetes' metadata rules are implemented here for
+// all kinds: uid, generation, timestamps, finalizers and resourceVersion.
 
 import type { ActorId } from '../../../messaging/identity.ts';
 import { fromToken } from '../../../messaging/identity.ts';
@@ -24,25 +24,25 @@ import type { Verb, VerbRequest } from './verb-request.ts';
 
 export interface VerbOutcome {
   readonly object: KubeObject;
-  /** What the machine hears; undefined when nothing changed. */
+  /** The event for the machine; undefined if nothing changed. */
   readonly event: 'object.created' | 'object.changed' | 'object.statusChanged' | 'object.deleted' | undefined;
   readonly result: 'created' | 'configured' | 'unchanged';
   readonly warnings: readonly string[];
 }
 
 /**
- * What may be said of those that an object owns when it is deleted, and the finalizer that keeps it until that has been
- * seen to. Without it they go after it.
+ * The finalizer for each deletion propagation policy. It keeps the owner until its dependents are orphaned or deleted.
+ * Without one, the dependents are deleted after the owner.
  */
 export const PROPAGATION = { Orphan: 'orphan', Foreground: 'foregroundDeletion' } as const;
 
-/** Seconds of grace that still give a date: 68 years. */
+/** The longest grace period, in seconds, that still gives a valid date: 68 years. */
 const MAX_GRACE = 2 ** 31 - 1;
 
 /** Fields of metadata that only Troupe writes. */
 const OWN_METADATA = ['uid', 'creationTimestamp', 'generation', 'deletionTimestamp'] as const;
 
-/** Yields the object exactly once, for mutating admission, and continues with the object that it is sent. */
+/** Yields the object exactly once, for mutating admission, and continues with the object that it receives. */
 export function* performVerb(request: VerbRequest, context: VerbContext): Admitting<VerbOutcome> {
   const { verb, body } = request;
   checkDepth(body);
@@ -89,7 +89,7 @@ export function* performVerb(request: VerbRequest, context: VerbContext): Admitt
   return yield* change(applyDocument(current.object, own, notedOf(own, context)), request, context);
 }
 
-/** Server-side apply. The revision in the document, if there is one, must be the object's. */
+/** Server-side apply. If the manifest has a resourceVersion, it must match the object's. */
 function* applyOwned(
   document: KubeObject,
   request: VerbRequest,
@@ -108,7 +108,7 @@ function* applyOwned(
     : yield* create('create', wanted, request, context);
 }
 
-/** What `apply` notes on the object: of a Secret its keys alone. */
+/** The manifest to store in the last-applied annotation. For a Secret it has only the keys. */
 function notedOf(document: KubeObject, { definition: { kind } }: VerbContext): KubeObject {
   return kind.redact?.(document) ?? document;
 }
@@ -175,7 +175,7 @@ function* change(wanted: KubeObject, request: VerbRequest, context: VerbContext)
   return { object: stored, event: 'object.changed', result: 'configured', warnings };
 }
 
-/** Only the status of what is given counts, and the kind says which part of it users may write. */
+/** Updates only the status. The kind decides which status fields users may write. */
 function* changeStatus(
   wanted: KubeObject,
   request: VerbRequest,
@@ -217,7 +217,7 @@ function remove(body: unknown, context: VerbContext): VerbOutcome {
   return { object: ended, event, result: event ? 'configured' : 'unchanged', warnings: [] };
 }
 
-/** The object with what keeps it until those that it owns are seen to; how it leaves was said when it was deleted. */
+/** Adds the finalizer of the propagation policy. The policy cannot change after the first delete. */
 function withPropagation(object: KubeObject, policy: string | undefined): KubeObject {
   if (!policy || policy === 'Background' || object.metadata.deletionTimestamp !== undefined) return object;
   if (!Object.hasOwn(PROPAGATION, policy)) {
@@ -233,7 +233,7 @@ function withPropagation(object: KubeObject, policy: string | undefined): KubeOb
   };
 }
 
-/** The object with the time of its end, or itself when it is to end as soon already. */
+/** Sets the deletion timestamp. Returns the same object if it is already terminating with no longer a grace period. */
 export function withEnd<T extends KubeObject>(object: T, graceSeconds: number | undefined, nowMs: number): T {
   const usual = (object.spec as { terminationGracePeriodSeconds?: number } | undefined)
     ?.terminationGracePeriodSeconds;
@@ -250,13 +250,13 @@ function existing(context: VerbContext): { object: KubeObject; revision: number 
   throw notFound(context.id);
 }
 
-/** Kubernetes' words for an object that is not there. */
+/** The NOT_FOUND error, with Kubernetes' message. */
 export function notFound(id: ActorId): TroupeError {
   const details = { name: id.name, kind: id.plural };
   return new TroupeError('NOT_FOUND', `${fromToken(id.plural)} "${id.name}" not found`, { details });
 }
 
-/** Bounds what recursion over a document may meet. */
+/** Rejects deeply nested documents, which bounds recursion over them. */
 export function checkDepth(body: unknown): void {
   if (!isTooDeep(body)) return;
   throw new TroupeError('BAD_REQUEST', `the object is nested more than ${MAX_DEPTH} levels deep`);

@@ -14,21 +14,21 @@ export type ChangeType = 'ADDED' | 'MODIFIED' | 'DELETED';
 export interface EncodedEvent {
   readonly data: Uint8Array;
   readonly resourceVersion: string;
-  /** The batches that it has been added to. */
+  /** The number of batches that contain this event. */
   batches: number;
 }
 
 /** A batch is sent before it would exceed this size. */
 const BATCH_BYTES = 64 * 1024;
 /**
- * Sending a batch costs about a third of this. After a change with many watchers, each pauses this long for every
- * other one, so that the fan-out leaves the host time for writes.
+ * Sending a batch costs about a third of this. After a change with many watchers, each watcher pauses this long per
+ * other watcher, so that the fan-out leaves the host time for writes.
  */
 const PAUSE_MS_PER_WATCHER = 0.5;
 const MAX_PAUSE_MS = 100;
 const NEWLINE = Uint8Array.of(10);
 
-/** Undefined if a watcher with these criteria is not told of the change. */
+/** The event type for a watcher with these criteria; undefined if it gets no event for the change. */
 export function typeOf({ now, before }: Change, criteria: Criteria): ChangeType | undefined {
   // Only the actor's own state has changed.
   if (now && before && objectRevisionOf(now) <= before.revision) return undefined;
@@ -70,7 +70,7 @@ export function encodeChange(
   return event;
 }
 
-/** Gets the resource version of the last event. Must not throw. */
+/** Receives the resource version of the batch's last event. Must not throw. */
 type SendBatch = (lines: Uint8Array, resourceVersion: string) => void;
 
 /** Joins the events of one event loop turn, or of one pause, into lines of JSON. */

@@ -1,6 +1,6 @@
-// One watch of one client: what the view sees, as Kubernetes' watch events, streamed to the client's inbox. A client
-// that is gone is noticed by the keep-alive; one that is too slow is cut off by the NATS server, not waited for here.
-// All that is sent is numbered, so that the client notices when something of it was lost on the way.
+// Serves one watch: streams the view's changes to the client's inbox as Kubernetes watch events. The keep-alive detects
+// a disconnected client. A slow client is not waited for; the NATS server disconnects it. Every message has a sequence
+// number, so that the client can detect a lost one.
 
 import { ACCESS_VERB, untilRevoked } from '../../../messaging/access.ts';
 import { answerOf, asTroupeError, encode, HEADER } from '../../../messaging/envelope.ts';
@@ -25,10 +25,10 @@ import {
   typeOf,
 } from './watch-events.ts';
 
-/** How often a watcher is asked whether it is still there, and told that its host is. */
+/** The interval between keep-alives. They check that the client still listens, and show it that the host is up. */
 const KEEP_ALIVE_MS = 5_000;
 const STOPPING = 'the host is stopping';
-/** How long it may take to say so. */
+/** The timeout of one keep-alive request. */
 const ALIVE_WITHIN_MS = 2_000;
 /** While a watch catches up, it waits for the server after this many bytes, which bounds the send buffer. */
 const FLUSH_BYTES = 4 * 1024 * 1024;
@@ -38,7 +38,7 @@ export interface WatchRequest {
   readonly view: View;
   readonly criteria: Criteria;
   readonly message: Message;
-  /** Tells this answer from another one to the same request, which may come twice. */
+  /** Distinguishes this stream from another one that answers a duplicate of the request. */
   readonly id: string;
   /** Start after a revision, with the existing objects, or with the next change. */
   readonly from: number | 'objects' | 'now';
@@ -49,7 +49,7 @@ export interface WatchRequest {
   readonly signal: AbortSignal;
 }
 
-/** Streams until the client leaves or the time is over. Errors: `GONE`; `UNAVAILABLE` when the client should resume. */
+/** Streams until the client disconnects or the timeout. Errors: `GONE`; `UNAVAILABLE` if the client should resume. */
 export async function streamWatch(request: WatchRequest): Promise<void> {
   if (request.message.reply !== undefined) await new WatchSender(request).run();
 }
@@ -107,7 +107,7 @@ class WatchSender {
     return !this.ended.signal.aborted && !this.failure;
   }
 
-  /** A host that has lost the store would send bookmarks for ever. Its client should resume on another. */
+  /** A host that cannot reach the store would send only bookmarks. Fail the watch, so the client resumes elsewhere. */
   private checkView(): void {
     if (!this.isOpen) return;
     this.request.view.freshness.ensureRecent().catch((error: unknown) => {
@@ -115,7 +115,7 @@ class WatchSender {
     });
   }
 
-  /** Ends the watch of a limited NATS credential when it loses its permission. */
+  /** Closes the watch of a limited NATS credential when it loses its permission. */
   private reauthorize(): void {
     const { message, bus, clock, subjects } = this.request;
     const header = message.headers[HEADER.recheck];
@@ -140,7 +140,7 @@ class WatchSender {
       () => cancel.unsubscribe(),
       () => signal.removeEventListener('abort', onStop),
       view.onGap(() => this.fail('GONE', 'too old resource version: the host has missed changes')),
-      // Events sent into a broken connection may be lost. The client is told once the connection is back.
+      // Events sent on a broken connection may be lost. The client gets an error after the reconnect.
       bus.onStatus((status) => {
         this.failure ??= new TroupeError('UNAVAILABLE', 'the connection of the host was lost');
         if (status === 'connected') this.ended.abort();
@@ -148,7 +148,7 @@ class WatchSender {
     );
   }
 
-  /** Sends the past, then subscribes to changes in the same turn in which it finds none left. */
+  /** Sends the initial objects or the backlog, then subscribes to changes in the same turn in which it catches up. */
   private async start(): Promise<void> {
     const { kind, view, criteria, from, clock } = this.request;
     let revision = typeof from === 'number' ? from : view.revision;
@@ -232,7 +232,7 @@ class WatchSender {
   }
 }
 
-/** A bookmark sent as a request: nobody answers it, but the bus tells at once when nobody listens either. */
+/** Sends a bookmark as a request. The client never replies, but "no responders" shows that it has disconnected. */
 async function isGone({ kind, view, message, bus }: WatchRequest, headers: Headers): Promise<boolean> {
   const data = encode({ type: 'BOOKMARK', object: bookmark(kind, view.revision, false) });
   try {

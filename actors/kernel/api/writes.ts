@@ -1,4 +1,4 @@
-// The writes of the NATS API: each is checked, and passed to the mailbox of its actor.
+// Serves the writes of the NATS API: checks each request and sends it to its actor's mailbox.
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError, decode, HEADER } from '../../../messaging/envelope.ts';
@@ -50,7 +50,7 @@ export async function write(
   if (!definition) {
     throw new TroupeError('UNSUPPORTED', `${address.plural} cannot be written through the API`);
   }
-  // Paused or cut off until now: what came meanwhile was asked of others, too, and may have been undone since.
+  // After a pause or disconnect, a queued request may have been retried on another host and reverted since.
   if (!host.isHeard)
     throw new TroupeError('UNAVAILABLE', `host "${host.name}" was paused or disconnected: retry the request`);
   const { verb, plural, namespace } = address;
@@ -118,14 +118,16 @@ async function checkCreation(
   if (kind.namespaced) await checkNamespace(host, id);
 }
 
-/** So long that whoever asks hears what became of it, and not only that its time is over. */
+/** The timeout for the actor request. It is shorter than the client's, so the client gets the cause of a failure. */
 function patienceOf(host: VerbHost, { headers }: Message): number {
   const { askMs, answerMs } = host.limits;
   const waitsMs = numberOf(headers[HEADER.timeout]);
   return waitsMs === undefined ? askMs : Math.max(1, Math.min(waitsMs - answerMs, askMs));
 }
 
-/** Never throws, since what is committed is committed: an answer that cannot be sent is replaced by the reason. */
+/**
+ * Never throws, because the change is committed. A reply that cannot be sent is replaced by an error with the reason.
+ */
 function reply(host: VerbHost, message: Message, kind: Kind, { value, headers }: Done): void {
   const shown: Record<string, string> = {};
   for (const name of [HEADER.result, HEADER.warning]) if (headers[name]) shown[name] = headers[name];
@@ -136,7 +138,7 @@ function reply(host: VerbHost, message: Message, kind: Kind, { value, headers }:
   );
 }
 
-/** The view may lag behind a namespace just made, so the store has the last word. */
+/** The view may not show a new namespace yet, so a miss is checked against the store. */
 async function checkNamespace(host: VerbHost, made: ActorId): Promise<void> {
   const { view, bucket } = host;
   const { plural, namespace, name } = made;

@@ -31,7 +31,7 @@ export interface DispatcherHost extends SourceHost {
   accepts(id: ActorId): boolean;
 }
 
-/** A lost message is noticed after this time. It doubles with each failure in a row. */
+/** The timeout that detects a lost message. It doubles with each consecutive failure. */
 const FIRST_TIMEOUT_MS = 1_000;
 /** After reading many objects an actor pauses, so that a rollout of n pods does not cost n reads of n pods. */
 const READS_PER_PAUSE_MS = 50;
@@ -39,7 +39,7 @@ const READS_PER_PAUSE_MS = 50;
 export class Dispatcher {
   private readonly host: DispatcherHost;
   private readonly queue: WorkQueue;
-  /** By the plural of the watched kind; each with the plural of the kind that watches. */
+  /** By the plural of the watched kind: each relation, with the plural of the watching kind. */
   private readonly relations = new Map<string, Map<Relation, string>>();
   /** Undoes the registration of each kind. */
   private readonly registered = new Map<string, readonly (() => unknown)[]>();
@@ -111,7 +111,7 @@ export class Dispatcher {
     ]);
   }
 
-  /** A source may call while other read models are still taking the change in, so the filter runs later. */
+  /** A source may call this while other read models are still processing the change, so the filter runs later. */
   private notify(key: string): void {
     if (this.host.keeps(idOfKey(key))) this.add(key, key);
   }
@@ -146,7 +146,7 @@ export class Dispatcher {
     const ownedHere = (entry: ViewEntry | undefined) =>
       entry ? [...actorsOf(entry, host.view)].filter((key) => host.keeps(idOfKey(key))) : [];
     const [was, is] = [ownedHere(before), ownedHere(now)];
-    // Summarised now, while the record is decoded.
+    // Summarise now, while the record is decoded.
     const after = is.length > 0 ? summary?.(now!) : undefined;
     if (was.length === 0 || is.length === 0 || !sameJson(was, is)) return [...is, ...was];
     return summary && sameJson(after, summary(before!)) ? [] : is;

@@ -1,5 +1,5 @@
-// What a kind's `observe` function reads and returns. It turns the objects that an actor depends on into one event
-// for the actor's machine. It runs in the actor's turn, under its supervision, and has no side effects.
+// The input and result of a kind's `observe` function. It turns the objects that an actor depends on into one event for
+// the actor's machine. It runs in the actor's turn, under its supervision, and has no side effects.
 
 import type { AnyEventObject } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
@@ -12,7 +12,7 @@ import type { KindRef, ReferenceWatch, SelectorWatch, SourceWatch } from './watc
 /** The message by which the dispatcher asks an actor to reconcile. */
 export const RECONCILE = 'actor.reconcile';
 
-/** The reply to it. */
+/** The reply to a reconcile message. */
 export interface Reconciled {
   /** Reconcile again after this time, even if nothing changes. */
   readonly requeueMs?: number;
@@ -43,7 +43,7 @@ export interface ObserveScope<Context = AnyType> {
  */
 export type Observe<Context = AnyType> = (scope: ObserveScope<Context>) => AnyEventObject | undefined;
 
-/** A rule for the objects of every kind, such as garbage collection. It goes before the kind's own `observe`. */
+/** A rule for the objects of every kind, such as garbage collection. It runs before the kind's own `observe`. */
 export interface SharedRule extends SourceWatch {
   /** The API verb to apply to the object, if any. */
   verbFor(entry: ViewEntry, view: View): AnyEventObject | undefined;

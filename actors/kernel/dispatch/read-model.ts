@@ -8,7 +8,7 @@ export interface ReadModel<T> extends SourceWatch {
   of(view: View): T;
 }
 
-/** The result belongs in the `watches` of one kind, and lives as long as a host runs that kind. */
+/** Add the result to the `watches` of one kind. The model lives as long as a host runs that kind. */
 export function readModel<T extends { stop(): void }>(
   create: (host: SourceHost, notify: Notify) => T,
 ): ReadModel<T> {

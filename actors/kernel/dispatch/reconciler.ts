@@ -42,7 +42,9 @@ export class Reconciler {
     this.view = view;
   }
 
-  /** The message to decide on. It keeps its event when there is nothing to do. Throws what `observe` throws. */
+  /**
+   * Returns the message to decide on, with its event unchanged if there is nothing to do. Throws if `observe` throws.
+   */
   observe(mail: Mail, loaded: Loaded | undefined, nowMs: number): Mail {
     const reply: Reply = { read: 0 };
     this.reply = reply;
@@ -68,12 +70,12 @@ export class Reconciler {
       return event && !isQuarantined ? { ...idle, event, isObserved: true } : idle;
     } catch (error) {
       if (isQuarantined) return idle;
-      // A TroupeError would count as a refused request. This one is a fault of the kind.
+      // A TroupeError would count as a rejected request, but this is a fault in the kind's code.
       throw new Error(error instanceof Error ? error.message : String(error), { cause: error });
     }
   }
 
-  /** Holds the next reconcile back while an effect runs that it would otherwise request again. */
+  /** Delays the next reconcile while an effect runs that it would otherwise request again. */
   track({ type }: Effect, work: Promise<void> | undefined, isCommitted: boolean): void {
     if (!work || (isCommitted && type !== WRITE_OBJECTS)) return;
     if (type === WRITE_OBJECTS)

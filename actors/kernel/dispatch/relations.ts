@@ -1,5 +1,5 @@
-// Resolves `owns` and `watches` by index, in both directions: from a changed object to the actors that it concerns,
-// and from an actor to the objects that it depends on.
+// Resolves `owns` and `watches` by index, in both directions: from a changed object to the affected actors, and from an
+// actor to the objects that it depends on.
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { Kind } from '../../../schemas/kind.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -20,12 +20,12 @@ import {
 } from './watch.ts';
 
 export interface Relation {
-  /** Of the watched kind. */
+  /** The plural of the watched kind. */
   readonly plural: string;
   readonly summary: KindWatch['summary'];
   /** Equal summaries mean equal actors, so the cheaper comparison can come first. */
   readonly isMapped?: boolean;
-  /** Keys of the actors that this revision of a watched object concerns. */
+  /** The keys of the actors that this revision of a watched object affects. */
   actorsOf(entry: ViewEntry, view: View): Iterable<string>;
 }
 
@@ -53,7 +53,7 @@ export function watchRelation(own: Kind, watch: Exclude<Watch, SourceWatch>): Re
   return { ...base, actorsOf, isMapped: true };
 }
 
-/** The key of an object that the object with the key `from` names. */
+/** The key of a referenced object. A plain name resolves in the namespace of the key `from`. */
 export function keyBeside({ plural, namespaced }: Kind, named: ObjectName, from: string): string {
   const { namespace, name } = typeof named === 'string' ? { ...idOfKey(from), name: named } : named;
   return keyOf({ plural, namespace: namespaced ? namespace : '', name });

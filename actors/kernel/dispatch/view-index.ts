@@ -16,7 +16,7 @@ type Terms = Map<string, Map<string, ViewEntry>>;
 
 const NONE: ReadonlyMap<string, ViewEntry> = new Map();
 
-/** The objects of one kind, by the terms that `termsOf` gives for each. */
+/** Indexes the objects of one kind by the terms that `termsOf` returns for each. */
 export class ViewIndex<Plural extends string = string> {
   readonly termsOf: (entry: ViewEntry) => readonly string[];
   private readonly plural: string;

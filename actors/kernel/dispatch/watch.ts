@@ -1,4 +1,4 @@
-// What a definition declares in `owns` and `watches`: which other objects concern an actor.
+// The types of a definition's `owns` and `watches`, which declare the objects that an actor depends on.
 
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
@@ -29,7 +29,7 @@ export interface KindWatch {
 /** Objects in the actor's namespace whose labels match its selector. */
 export interface SelectorWatch<Own = AnyType> extends KindWatch {
   readonly selector: (object: Own, entry: ViewEntry) => Selector | undefined;
-  /** Leaves out the watched objects for which it is false. */
+  /** Excludes the watched objects for which it returns false. */
   readonly filter?: (entry: ViewEntry) => boolean;
 }
 
@@ -39,8 +39,8 @@ export interface ReferenceWatch<Own = AnyType> extends KindWatch {
 }
 
 /**
- * Any other relation: `actors` maps a watched object, before and after a change, to the actors that it concerns.
- * A `summary` must cover the fields that `actors` reads.
+ * Any other relation: `actors` maps a watched object, before and after a change, to the affected actors. A `summary`
+ * must cover the fields that `actors` reads.
  */
 export interface MappedWatch extends KindWatch {
   readonly actors: (
@@ -49,7 +49,7 @@ export interface MappedWatch extends KindWatch {
   ) => Iterable<ObjectName>;
 }
 
-/** What a read model may use of its host. */
+/** The parts of the host that a read model may use. */
 export interface SourceHost {
   readonly world: World;
   readonly view: View;
@@ -64,7 +64,7 @@ export interface SourceHost {
   owns(id: ActorId): boolean;
 }
 
-/** Has the actor with this key reconcile, if this host owns it. */
+/** Queues a reconcile of the actor with this key, if this host owns it. */
 export type Notify = (key: string) => void;
 
 /** An input that is not one stored object; see `readModel`. Returns a function that stops it. */
@@ -74,5 +74,5 @@ export interface SourceWatch {
 
 export type Watch<Own = AnyType> = SelectorWatch<Own> | ReferenceWatch<Own> | MappedWatch | SourceWatch;
 
-/** A kind of which the actor is the controller, as `metadata.ownerReferences` says. */
+/** A kind whose objects name the actor as their controller in `metadata.ownerReferences`. */
 export type Owns = KindRef | KindWatch;

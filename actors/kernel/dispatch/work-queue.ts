@@ -11,7 +11,9 @@ export interface Processed {
   readonly pauseMs?: number;
 }
 
-/** `cause`: what queued the key. `failures`: failed calls in a row. Undefined: there was nothing to do. */
+/**
+ * `cause` is the key that queued this one, and `failures` counts consecutive failures. Returns undefined for a no-op.
+ */
 export type Process = (key: string, cause: string, failures: number) => Promise<Processed> | undefined;
 
 const MAX_IN_FLIGHT = 128;
@@ -44,7 +46,7 @@ export class WorkQueue {
     return this.ready.has(key);
   }
 
-  /** Of several causes, another object is kept in preference to the key itself. */
+  /** Queues a key. If it has several causes, another object is preferred over the key itself. */
   add(key: string, cause: string): void {
     const causes: Map<string, string | undefined> = this.busy.has(key) ? this.busy : this.ready;
     if ((causes.get(key) ?? key) === key) causes.set(key, cause);

@@ -9,7 +9,7 @@ import type { ViewEntry } from '../store/view-entry.ts';
 
 export const WRITE_OBJECTS = 'writeObjects';
 
-/** A replacement exists before the object that it replaces is deleted. */
+/** Creates come first, so a replacement exists before the object that it replaces is deleted. */
 const ORDER = ['object.create', 'object.apply', 'object.replace', 'object.patch', 'object.delete'] as const;
 const BATCH = 50;
 
@@ -20,7 +20,7 @@ export interface Write {
   readonly options?: Readonly<Record<string, unknown>>;
 }
 
-/** Objects that the actor manages differ from what they should be. */
+/** The objects that the actor manages differ from their desired state. */
 export interface DependentsOutdated {
   readonly type: 'dependents.outdated';
   readonly writes: readonly Write[];
@@ -66,7 +66,7 @@ export async function writeObjects(
     }
   }
   await scope.view.reach(revision);
-  // These three mean that the view was behind.
+  // These three errors mean that the view was stale.
   const fault = errors.find((error) => !hasCode(error, 'CONFLICT', 'NOT_FOUND', 'ALREADY_EXISTS'));
   if (fault) throw fault;
 }

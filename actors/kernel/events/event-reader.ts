@@ -15,7 +15,7 @@ import { backlogLimits } from '../store/backlog.ts';
 import { CompactedLog } from '../store/compacted-log.ts';
 import { View } from '../store/view.ts';
 
-/** More than a bucket can take, so the revisions of one never reach the offset of the next. */
+/** Higher than any bucket's write rate, so the revisions of one bucket never reach the offset of the next. */
 const REVISIONS_PER_MS = 100;
 const SWEEP_MS = 60_000;
 

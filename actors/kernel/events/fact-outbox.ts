@@ -1,4 +1,4 @@
-// The setting that turns the stream of facts on, and the facts that a commit then stores in its record.
+// The setting that enables the stream of facts, and the outbox in which a commit then stores its facts.
 import { FactLog, type FactLogLimits } from '../../../messaging/fact-log.ts';
 import type { Bucket, Bus } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -10,7 +10,7 @@ import { checkedRetention, clusterId, type Retention } from '../store/retention.
 import type { View } from '../store/view.ts';
 
 const DEFAULT_LIMITS: FactLogLimits = { maxAgeMs: 24 * 3_600_000, maxBytes: 256 * 2 ** 20 };
-/** The details of one commit's facts must fit into the room that a record has beside its object. */
+/** The details of one commit's facts must fit in the space that a record reserves besides its object. */
 const MAX_DETAIL_BYTES = 2_048;
 
 export interface FactSetting extends FactLogLimits {
@@ -79,7 +79,7 @@ export function withFacts(
   };
 }
 
-/** Some commits copy the previous record, including an outbox that is not theirs. */
+/** The facts of the record's own commit. Some commits copy the previous record, including its outbox. */
 export function factsIn({ actor: { outbox, applied } }: ActorRecord): readonly CommittedFact[] {
   return outbox && outbox.id === applied ? outbox.facts : [];
 }

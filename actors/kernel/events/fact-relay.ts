@@ -15,7 +15,7 @@ import { cloudEvent } from './facts.ts';
 
 const CHECK_MS = 500;
 const WARN_EVERY_FAILURES = 20;
-/** A user's kind may announce anything. A name that is no subject would stall the relay. */
+/** A user's kind can use any fact name. One that is not a valid subject would stall the relay. */
 const PUBLISHABLE = /^(?=.{1,256}$)[^\s.*>]+(\.[^\s.*>]+)*$/;
 
 interface Summary {
@@ -122,7 +122,7 @@ export class FactRelay {
   }
 }
 
-/** Undefined for a record without an actor, such as an address claim. */
+/** Undefined for a record without an actor, such as an address allocation. */
 function summaryOf({ object, actor }: ActorRecord): Summary | undefined {
   if (!actor.createdBy) return undefined;
   return { kind: String(object.kind).toLowerCase(), uid: object.metadata.uid ?? '', state: actor.value };

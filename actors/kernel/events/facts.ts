@@ -1,5 +1,5 @@
-// Facts: what is announced after a commit, as CloudEvents JSON on the fact subjects. A fact says what has become true;
-// it is news, not state: it may be lost, and whoever needs certainty reads the record.
+// Publishes facts after a commit, as CloudEvents JSON on the fact subjects. A fact is a notification and can be lost,
+// so a client that needs certainty reads the record.
 
 import { encode } from '../../../messaging/envelope.ts';
 import type { Fact } from '../../../messaging/fact.ts';
@@ -9,7 +9,7 @@ import type { Subjects } from '../../../messaging/subjects.ts';
 import { preciseTimestamp } from '../../../schemas/time.ts';
 import type { ActorRecord } from '../store/record.ts';
 
-/** A fact in the form in which all facts travel. `at` in milliseconds since the epoch. */
+/** Builds the CloudEvent of a fact. `at` is in milliseconds since the epoch. */
 export function cloudEvent(fact: {
   readonly id: string;
   readonly source: string;
@@ -44,7 +44,7 @@ export class Facts {
     this.source = options.source;
   }
 
-  /** Announces that `fact` is true of the object as committed at `revision`. */
+  /** Publishes `fact` for the object as committed at `revision`. */
   announce(id: ActorId, fact: string, record: ActorRecord, revision: number, more: object = {}): void {
     const key = keyOf(id);
     const { object, actor } = record;

@@ -1,5 +1,5 @@
-// Kubernetes Events as nodes write them through the door: into the bucket of Events, each only over its own. They are a
-// courtesy: one that loses a race is dropped by its sender.
+// Writes the Kubernetes Events that nodes send to the NATS API into the Events bucket. A node can overwrite only its
+// own Events. They are best effort: the sender drops one that loses a race.
 import { encode } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
@@ -9,8 +9,8 @@ import type { Asked } from '../api/node-rules.ts';
 import { decodeRecord, present } from '../store/record.ts';
 
 /**
- * Creates it, or puts it in the place of the node's own. Errors: `ALREADY_EXISTS`; `FORBIDDEN` for the Event of another
- * source; `INVALID` for one that is not what its subject says.
+ * Creates the Event, or replaces one of the same node. Errors: `ALREADY_EXISTS`; `FORBIDDEN` for an Event of another
+ * source; `INVALID` if it does not match its subject.
  */
 export async function writeNodeEvent(bucket: Bucket, node: string, asked: Asked): Promise<KubeObject> {
   const object = eventOf(asked);
@@ -21,7 +21,7 @@ export async function writeNodeEvent(bucket: Bucket, node: string, asked: Asked)
       return present(object, await bucket.update(key, value, 0));
     } catch (error) {
       if (!hasCode(error, 'STALE_REVISION')) throw error;
-      // A request that was late has been sent to another host as well: what it made is no other's.
+      // A slow request may have been retried on another host, so an identical stored Event counts as success.
       const stored = await bucket.get(key);
       if (stored && Buffer.compare(stored.value, value) === 0) return present(object, stored.revision);
       throw new TroupeError('ALREADY_EXISTS', `events "${asked.name}" already exists`);

@@ -1,6 +1,5 @@
-// Kubernetes Events: what happened to an object, in words, for `describe`. Repetitions are counted, not repeated.
-// They are a courtesy: kept for an hour in a bucket of their own,
-// dropped under load, and never waited for.
+// Records Kubernetes Events, as `describe` shows them. A repeated Event increments its count. Events are best effort:
+// they are kept for an hour in their own bucket, dropped under load, and never awaited.
 
 import { encode } from '../../../messaging/envelope.ts';
 import { hashOf, toToken } from '../../../messaging/identity.ts';
@@ -9,13 +8,13 @@ import { timestamp } from '../../../schemas/time.ts';
 import { type Involved, type Occurrence, remember, SimilarNotes } from './similar-notes.ts';
 
 export interface NotesOptions {
-  /** Where they are kept. */
+  /** The Events bucket. */
   readonly bucket: Pick<Bucket, 'put' | 'update'>;
   readonly clock: Clock;
   readonly trace: Trace;
-  /** Who tells: `kubelet`. */
+  /** The reporting component, such as `kubelet`. */
   readonly component: string;
-  /** Which one of them: the name of its node or host. */
+  /** The reporting instance: the name of the node or host. */
   readonly instance: string;
   readonly inFlight: number;
 }
@@ -28,7 +27,7 @@ interface Counted {
   /** A write has been attempted, so the key may exist. */
   isSent: boolean;
   isUnderWay: boolean;
-  /** It happened again while it was being written. */
+  /** An occurrence that arrived while the previous one was being written. */
   newer: Record<string, unknown> | undefined;
 }
 
@@ -38,7 +37,7 @@ export class Notes {
   private readonly similar = new SimilarNotes();
   private underWay = 0;
   private stamp = 0;
-  /** Events not written because too many were under way, or were about one object. */
+  /** Events dropped because too many writes were in flight, or by the per-object rate limit. */
   dropped = 0;
 
   constructor(options: NotesOptions) {
@@ -94,14 +93,14 @@ export class Notes {
   /** Lists are sorted by name and timestamps have whole seconds, so the name carries the order, as in Kubernetes. */
   private suffix(identity: string, now: number): string {
     const { component, instance } = this.options;
-    // Within one millisecond, a node acts after the host that told it to.
+    // Within one millisecond, a node's Events sort after those of the host that triggered them.
     this.stamp = Math.max(this.stamp + 1, Math.floor(now) * 1_000 + (component === 'kubelet' ? 500 : 0));
     return (
       this.stamp.toString(16).padStart(13, '0') + hashOf(`${component}/${instance}/${identity}`).toString(16)
     );
   }
 
-  /** Writes until nothing newer has come meanwhile. */
+  /** Writes the Event, and again for as long as newer occurrences arrive. */
   private async write(counted: Counted, told: Record<string, unknown>): Promise<void> {
     const { bucket, trace } = this.options;
     this.underWay += 1;

@@ -1,5 +1,5 @@
-// What keeps Events readable and few, by the rules of client-go: those that differ in their words only are combined
-// once there are many of them, and one object cannot be written about without end. Pure but for what it remembers.
+// Aggregates and rate-limits Events by the rules of client-go. Many Events that differ only in their message are
+// combined into one, and each object has a token bucket. It does no I/O.
 
 /** A Kubernetes Event to be shown by `describe`. */
 export interface Occurrence {
@@ -8,13 +8,13 @@ export interface Occurrence {
   readonly message: string;
 }
 
-/** So many different texts within so long, and the next ones become one Event. */
+/** After this many different messages within the window below, further similar Events are combined. */
 const MOST_TEXTS = 10;
 const SIMILAR_WITHIN_MS = 600_000;
-/** Writes about one object: so many at once, then one in so long. */
+/** The token bucket for one object's Events: its burst size, and the time to refill one token. */
 const BURST = 25;
 const REFILL_MS = 300_000;
-/** Objects and kinds of Events that are remembered; the oldest are forgotten first. */
+/** The size of each cache. The least recently used entry is evicted. */
 const REMEMBERED = 4_096;
 
 interface Similar {
@@ -31,7 +31,7 @@ export class SimilarNotes {
   private readonly similar = new Map<string, Similar>();
   private readonly buckets = new Map<string, Bucket>();
 
-  /** What the Event is told apart from others by, and its text. `now` in milliseconds. */
+  /** Returns the Event's deduplication key and its message, combined if need be. `now` is in milliseconds. */
   combined(involved: Involved, { type, reason, message }: Occurrence, now: number) {
     const { kind, namespace, name, uid, fieldPath = '' } = involved;
     const alike = [kind, namespace, name, uid, type, reason].join('/');
@@ -46,7 +46,7 @@ export class SimilarNotes {
     return { identity: alike, message: `(combined from similar events): ${message}` };
   }
 
-  /** False when too much was written about the object lately. */
+  /** Takes a token for the object. Returns false if its rate limit is exceeded. */
   mayWrite({ kind, namespace, name, uid }: Involved, now: number): boolean {
     const key = [kind, namespace, name, uid].join('/');
     const bucket = this.buckets.get(key) ?? { tokens: BURST, filledAt: now };
@@ -59,7 +59,7 @@ export class SimilarNotes {
   }
 }
 
-/** As the newest; the oldest goes when there are too many. */
+/** Sets the key as the most recently used, and evicts the oldest if the map is over its size. */
 export function remember<T>(all: Map<string, T>, key: string, value: T, most = REMEMBERED): void {
   all.delete(key);
   all.set(key, value);

@@ -1,5 +1,5 @@
-// Describes the entries of one key as changes. The cause is derived from what a record holds anyway, its request,
-// fences and deadlines, so that history adds only the username to a write.
+// Describes the entries of one key as changes. The cause is derived from fields that a record already has (its request,
+// fences and deadlines), so history adds only the username to a write.
 
 import type { ChangeCause, ObjectChange } from '../../../messaging/history.ts';
 import type { Entry } from '../../../messaging/ports.ts';
@@ -28,7 +28,7 @@ export function isCreation(record: ActorRecord | undefined): boolean {
   return record !== undefined && record.actor.createdBy === record.actor.applied;
 }
 
-/** `diffBytes` bounds all diffs together; 0 leaves them out. */
+/** `diffBytes` limits the total size of the diffs; 0 omits them. */
 export function changesOf(
   entries: readonly Entry[],
   diffBytes: number,

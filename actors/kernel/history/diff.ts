@@ -22,7 +22,7 @@ export function diffOf(oldValue: unknown, value: unknown, path = ''): FieldChang
   );
 }
 
-/** Leaves out values that do not fit into `maxBytes`, and then whole operations. */
+/** Omits values that do not fit in `maxBytes`, and then whole operations. */
 export function boundedDiff(
   all: readonly FieldChange[],
   maxBytes: number,

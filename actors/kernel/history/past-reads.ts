@@ -1,4 +1,4 @@
-// Reads of the past, served from the store's retained entries: get and list with `asOf`, and `history`.
+// Historical reads, served from the store's retained entries: get and list with `asOf`, and `history`.
 import { type ObjectHistory, type Point, parsePoint } from '../../../messaging/history.ts';
 import { type ActorId, keyOf, toToken } from '../../../messaging/identity.ts';
 import type { Options } from '../../../messaging/verb-options.ts';
@@ -18,7 +18,7 @@ import { gone, scan } from './window.ts';
 /** Marks the continue token of a list with `asOf`. Other tokens have no dot. */
 const TOKEN_PREFIX = 'past.';
 const MAX_SCANS = 4;
-/** Objects that one page examines, because each may be a request to the store. */
+/** The maximum number of objects that one page examines, because each may need a request to the store. */
 const PAGE_OBJECTS = 500;
 /** A client's "now" may be ahead of the host's. */
 const SKEW_MS = 5_000;
@@ -33,7 +33,7 @@ function isPastToken(token: unknown): token is string {
 
 export class PastReads {
   private readonly host: VerbHost;
-  /** Scans in progress. A client repeats a slow request, and the repetitions share one scan. */
+  /** Scans in progress. A client retries a slow request, and the retries share one scan. */
   private readonly scans = new Map<string, Promise<PastIndex>>();
   /** The index of the last unfinished list, for its next page. */
   private paged: { readonly filter: string; readonly index: PastIndex } | undefined;
@@ -53,7 +53,7 @@ export class PastReads {
     return object;
   }
 
-  /** One page. Errors: `GONE`, `BAD_REQUEST`, `TOO_MANY_REQUESTS`. */
+  /** Returns one page. Errors: `GONE`, `BAD_REQUEST`, `TOO_MANY_REQUESTS`. */
   async list(kind: Kind, criteria: Criteria, options: Options): Promise<unknown> {
     checkRequest(kind, options);
     const token = options.continue;

@@ -22,7 +22,7 @@ export async function storeStart({ bucket, cluster }: HistorySource): Promise<St
   return (await bucket.history(keyOf(clusterId(cluster))))[0] ?? { revision: 1, createdAt: 0 };
 }
 
-/** Call it after reading entries: the mark advances before they are removed. */
+/** The start of the retention window. Call it after reading entries: the mark advances before they are removed. */
 export async function windowStart(source: HistorySource): Promise<Stamp> {
   const { bucket, world } = source;
   const start = await storeStart(source);

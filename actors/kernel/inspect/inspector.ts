@@ -1,8 +1,8 @@
-// Serves the `inspect` verb. The host that receives the request asks all hosts. Each of them starts to record
-// messages, and only the actor's owner replies. The actor is not loaded, and its mailbox is not used, so one that is
-// stuck can be inspected too.
+// Serves the `inspect` verb. The host that receives the request broadcasts it. Every host starts to record messages,
+// and only the actor's owner replies. The actor is not loaded and its mailbox is not used, so a stuck actor can be
+// inspected too.
 //
-// Hosts record instead of the client subscribing to the mailboxes, because a subscriber would turn every "no
+// Hosts record the messages, rather than the client subscribing to the mailboxes. A subscriber would turn every "no
 // responders" into a timeout, could not be limited by RBAC, and would miss timers and the results of effects.
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { type ActorId, fromToken, idOfKey, keyOf, shardOf } from '../../../messaging/identity.ts';

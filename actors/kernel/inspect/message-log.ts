@@ -7,7 +7,7 @@ import { type Answer, type Mail, usernameOf } from '../activation/mailbox.ts';
 /** At this size the older half is discarded. */
 const MAX_ENTRIES = 20_000;
 const MAX_PER_ACTOR = 200;
-/** Senders choose event types and usernames, so their length bounds the bytes of the log. */
+/** Senders choose event types and usernames, so these are truncated to bound the size of the log. */
 const MAX_TEXT = 128;
 const TICK_MS = 0.001;
 
@@ -28,7 +28,7 @@ export class MessageLog {
     this.sinceMs = clock.now();
   }
 
-  /** Returns a copy of the mail that also logs its outcome. */
+  /** Logs a message, and returns a copy that also logs its outcome. */
   received(key: string, mail: Mail, held: { readonly now: Loaded | undefined }): Mail {
     const { event, from = key } = mail;
     const isTimer = event.type === DEADLINE;
@@ -58,7 +58,7 @@ export class MessageLog {
     return entry;
   }
 
-  /** What an actor received, and what it sent to nodes and subscribers. */
+  /** The messages that an actor received, and those it sent to nodes and subscribers. */
   of(key: string): { messages: ActorMessage[]; recordedSinceMs: number } {
     const all = this.entries.filter(({ type, from, to }) => (type === 'message' ? to : from) === key);
     const messages = all.slice(-MAX_PER_ACTOR);
@@ -66,7 +66,7 @@ export class MessageLog {
   }
 }
 
-/** A slice would keep the whole text in memory. */
+/** Truncates by copying, because a slice would keep the whole string in memory. */
 function bounded(text: string): string {
   return text.length <= MAX_TEXT ? text : `${[...text.slice(0, MAX_TEXT)].join('')}…`;
 }

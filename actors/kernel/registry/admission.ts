@@ -1,4 +1,4 @@
-// The hooks with which a kind fills in the spec of its own objects: from other objects, or by claiming a resource.
+// The hooks with which a kind fills in the spec of its own objects: from other objects, or by allocating a resource.
 
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
@@ -8,26 +8,26 @@ import { findObject } from '../admission/objects.ts';
 import type { AdmissionPlugin } from '../admission/plugin.ts';
 import type { View } from '../store/view.ts';
 
-/** Other objects, for reading. */
+/** Read access to other objects. */
 export interface Others {
-  /** As this process sees it, or else as it is stored: it may have been made a moment ago. */
+  /** Reads the view, and then the store, because the object may have been created a moment ago. */
   find(id: ActorId): Promise<KubeObject | undefined>;
-  /** All of a kind that this process sees. */
+  /** All objects of a kind in this process's view. */
   all(plural: string): Iterable<KubeObject>;
 }
 
-/** Fields of the spec; throws FORBIDDEN. The body is as it was sent: nothing of it is sure to have the right type. */
+/** Returns the spec fields to set; throws FORBIDDEN. `body` is unvalidated, so any field may have the wrong type. */
 export type Admit = (body: unknown, others: Others) => Promise<Admitted>;
 
 export type Admitted = Readonly<Record<string, unknown>>;
 
 export interface Admission {
   readonly admit: Admit;
-  /** The fields that it sets, which stay as they were when a change leaves them out. */
+  /** The fields that `admit` sets. An update that omits them keeps their values. */
   readonly fields: readonly string[];
 }
 
-/** The mutating plugin that a definition's `admission` stands for. */
+/** Builds the mutating plugin for a definition's `admission`. */
 export function pluginOf({ kind, plural }: Kind, admission: Admission): AdmissionPlugin {
   return {
     name: kind,
@@ -45,7 +45,7 @@ export function pluginOf({ kind, plural }: Kind, admission: Admission): Admissio
   };
 }
 
-/** A change that leaves out what was filled in keeps it. */
+/** Restores the admitted fields that an update omits. */
 export function keepAdmitted(
   admission: Admission | undefined,
   before: KubeObject,
@@ -60,11 +60,11 @@ export function keepAdmitted(
 
 export interface Claiming {
   readonly id: ActorId;
-  /** As it is stored; undefined when it is about to be made. */
+  /** The stored object; undefined for a create. */
   readonly before: KubeObject | undefined;
-  /** As the change makes it: checked, with its uid. */
+  /** The validated new object, with its uid. */
   readonly after: KubeObject;
-  /** Finds out what would be claimed, and writes nothing. */
+  /** Computes the allocation without writing anything. */
   readonly dryRun?: boolean;
   readonly bucket: Bucket;
   readonly view: View;
@@ -72,8 +72,8 @@ export interface Claiming {
 }
 
 /**
- * Claims what the object needs and resolves to the fields of its spec that say so; undefined when it needs nothing.
- * Safe to repeat. Throws INVALID when it asks for what another has, INTERNAL when nothing is left. A claim
- * whose write is never committed names its object, and is freed later.
+ * Allocates the object's resources, and resolves to the spec fields that record them; undefined if it needs none.
+ * Idempotent. Throws INVALID if a requested resource is taken, and INTERNAL if the range is exhausted. Each allocation
+ * names its object, so it is freed later if the object is never committed.
  */
 export type Claim = (claiming: Claiming) => Promise<Admitted | undefined>;

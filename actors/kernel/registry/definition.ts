@@ -1,5 +1,5 @@
-// What a kind of actor is: its machine, its wire events, its effects, its status. A definition is data for the
-// kernel; it holds no state and touches nothing.
+// The definition of a kind of actor: its machine, events, effects and status. A definition is data for the kernel; it
+// has no state and does no I/O.
 
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { ActorId } from '../../../messaging/identity.ts';
@@ -21,9 +21,9 @@ import type { View } from '../store/view.ts';
 import type { ViewEntry } from '../store/view-entry.ts';
 import type { Admission, Claim } from './admission.ts';
 
-/** What every machine of the kernel keeps in its context; the rest is the kind's own. */
+/** The context that every kernel machine has. Each kind adds its own fields. */
 export interface ActorContext {
-  /** The object users see. The kernel writes `metadata` and `spec`; `status` comes from the definition. */
+  /** The object that users see. The kernel writes `metadata` and `spec`; the definition computes `status`. */
   readonly object: KubeObject;
 }
 
@@ -64,7 +64,7 @@ export type PerformEffect<Own = KubeObject> = (
   scope: EffectScope<Own>,
 ) => Promise<AnyEventObject | undefined>;
 
-/** What a kind's own verbs may use of the host that received the request. */
+/** The parts of the receiving host that a kind's own verbs may use. */
 export interface VerbHost {
   readonly name: string;
   readonly cluster: string;
@@ -75,7 +75,7 @@ export interface VerbHost {
   readonly view: View;
   readonly router: Router;
   readonly registry: { get(plural: string): ActorDefinition | undefined };
-  /** False after the host was paused or cut off. */
+  /** False after the host was paused or disconnected. */
   readonly isHeard: boolean;
   /** Sends an event to an actor, and calls `onDone` after the commit. */
   ask(
@@ -87,8 +87,8 @@ export interface VerbHost {
 }
 
 /**
- * Performs a verb of the door that only this kind has, such as `evict`; what it resolves to is the answer. `request`:
- * the identity of the message, which a repetition has, too.
+ * Performs a kind-specific API verb, such as `evict`, and resolves to the reply. `request` identifies the message, and
+ * is the same for a retry.
  */
 export type OwnVerb = (
   id: ActorId,
@@ -134,7 +134,7 @@ export interface ActorDefinition {
   readonly owns?: readonly Owns[];
   /** Other objects that an actor depends on. */
   readonly watches?: readonly Watch[];
-  /** Turns what the actor owns and watches into an event for its machine. */
+  /** Turns the objects that the actor owns and watches into an event for its machine. */
   readonly observe?: Observe;
   /** A cheap filter on the stored record, before any upgrade. When it is false no reconcile message is sent. */
   readonly needsReconcile?: (entry: ViewEntry, view: View) => boolean;
@@ -179,7 +179,7 @@ export interface ActorDefinition {
   readonly upgrades?: readonly RecordUpgrade[];
 }
 
-/** A fault as it may be told: what an actor of a confidential kind throws may quote its object. */
+/** Returns an error that is safe to log. For a confidential kind it drops the message, which may quote the object. */
 export function tellable({ kind }: ActorDefinition, error: unknown): Error {
   const fault = error instanceof Error ? error : new Error(String(error));
   if (!kind.confidential) return fault;

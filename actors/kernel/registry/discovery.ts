@@ -14,8 +14,8 @@ const servedIn = (registry: Registry) => [
 ];
 
 /**
- * A custom kind answers to `orders_v1_example_dev`, to `orders_example_dev`, and to `orders` unless that is taken.
- * Errors: `BAD_REQUEST` when several groups have the plural.
+ * A custom kind resolves from `orders_v1_example_dev`, `orders_example_dev`, and `orders` unless that is taken. Errors:
+ * `BAD_REQUEST` when several groups have the plural.
  */
 export function servedKind(registry: Registry, plural: string): Kind | undefined {
   if (plural === eventKind.plural) return eventKind;
@@ -34,7 +34,7 @@ export function unknownKind(plural: string): TroupeError {
   return new TroupeError('UNSUPPORTED', `the server doesn't have a resource type "${plural}"`);
 }
 
-/** Every served version of the kinds that clients do not ship with; or the one called `plural`, with its schema. */
+/** Lists every served version of the kinds that are not built in, or only the kind `plural` with its schema. */
 export function discover(registry: Registry, plural: string): { items: KindSummary[] } {
   if (plural === '')
     return {

@@ -11,14 +11,14 @@ export function subjectsFor(cluster: string, hostedKind: string | undefined): Su
   return hostedKind === undefined ? subjects : { ...subjects, ...subjects.hosted(hostedKind) };
 }
 
-/** False only when NATS reports no responders. A host that is slow still counts. */
+/** False only when NATS reports no responders. A slow host counts as running. */
 export async function hasHost(bus: Bus, subjects: Subjects, plural: string): Promise<boolean> {
   try {
     await bus.request(subjects.hosted(plural).ping, new Uint8Array(), { timeoutMs: PING_MS });
     return true;
   } catch (error) {
     if (!hasCode(error, 'UNAVAILABLE')) return true;
-    // Throws when it is this connection that is down.
+    // Throws if this connection itself is down.
     await bus.flush();
     return false;
   }

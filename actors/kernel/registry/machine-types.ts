@@ -35,7 +35,7 @@ export type MachineEvent<Event> = (Event | KernelEvent) & { readonly at: number 
 export interface MachineTypes<Context extends { readonly object: unknown }, Event> {
   readonly context: Context;
   readonly events: MachineEvent<Event>;
-  /** The initial context is built from it: `context: ({ input }) => ({ ...input, attempts: 0 })`. */
+  /** The initial context is built from the input: `context: ({ input }) => ({ ...input, attempts: 0 })`. */
   readonly input: Pick<Context, 'object'>;
   readonly tags: 'settled';
 }
@@ -72,7 +72,7 @@ export type ActionOf<M> =
     ? Action
     : never;
 
-/** Narrows the event in a named action or guard, which xstate types as any of the machine's. Throws for another. */
+/** Narrows the event in a named action or guard, where xstate types it as any event. Throws for other types. */
 export function eventOf<Event extends { readonly type: string }, Type extends Event['type']>(
   event: Event,
   ...types: Type[]

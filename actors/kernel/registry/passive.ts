@@ -1,4 +1,4 @@
-// Kinds whose objects only exist: there until they are deleted, with what the API's verbs make of them.
+// Kinds without behaviour of their own: their objects are only stored, and change only through the API verbs.
 
 import { setup } from 'xstate';
 import type { Kind } from '../../../schemas/kind.ts';

@@ -1,4 +1,4 @@
-// The options of `defineKind` for a user's kind, and their translation into those that the built-in kinds give.
+// The options of `defineKind` for a user's kind, and their translation into the options of a built-in kind.
 
 import type * as t from 'io-ts';
 import type { AnyEventObject, AnyStateMachine, ContextFrom, EventFromLogic, StateValueFrom } from 'xstate';
@@ -71,7 +71,7 @@ export interface UserKindOptions<Spec extends t.Mixed, M extends AnyStateMachine
   readonly machine: M;
   /** The events that clients and other actors may send. The results of effects need not be listed. */
   readonly events?: t.Type<AnyType, Event, unknown>;
-  /** Run after the commit. What one returns is sent to the machine; what it throws arrives as `effect.failed`. */
+  /** Run after the commit. A returned event is sent to the machine, and an exception arrives as `effect.failed`. */
   readonly effects?: NoInfer<UserEffects<M, ObjectOf<Spec>>>;
   /** Computed at every commit. Default: `{ phase: value }`. */
   readonly status?: (state: {
@@ -153,7 +153,7 @@ export function fromUserOptions(options: Options) {
   };
 }
 
-/** A failure also becomes an Event, so that `describe` shows why the actor does not progress. */
+/** Wraps a user's effect. A failure also records an Event, so that `describe` shows why the actor is stuck. */
 function performing(
   name: string,
   run: (params: unknown, scope: UserScope<KubeObject>) => Promise<AnyEventObject | undefined>,

@@ -1,4 +1,4 @@
-// Prepares a user's machine for the kernel, and refuses the xstate features that cannot work on a stored actor.
+// Prepares a user's machine for the kernel, and rejects the xstate features that cannot work on a stored actor.
 
 import { type AnyStateMachine, type AnyStateNode, createMachine } from 'xstate';
 import type { AnyType, Untyped } from '../../../schemas/any.ts';
@@ -16,7 +16,7 @@ const INSTEAD: Readonly<Record<string, string>> = {
   'xstate.stopChild': 'call scope.delete() in an effect',
 };
 
-/** Why the kernel cannot run an action of this type. */
+/** Explains why the kernel cannot run an action of this type. */
 function unsupportedAction(type: string): string {
   return `the action ${type} would never run; ${INSTEAD[type] ?? AS_EFFECT}`;
 }
@@ -42,7 +42,7 @@ export function prepareMachine(
     problemsIn(node, effects).map((text) => `state ${node.id}: ${text}`),
   );
   if (problems.length > 0) throw new TroupeError('INVALID', `${kind}: ${[...new Set(problems)].join('\n')}`);
-  // A state that requests nothing on entry has nothing to resume, so its actor may leave memory.
+  // A state without entry effects has nothing to resume, so its actor can be deactivated.
   const hasEffect = ({ entry }: AnyStateNode) =>
     entry.some((action) => effects.includes(nameOf(action) ?? ''));
   for (const node of nodes) {
@@ -121,12 +121,12 @@ function readsEvent({ params }: Untyped): boolean {
   try {
     if (typeof params === 'function') params(args);
   } catch {
-    // It needs a real context. A function that destructures its argument has read the event by now.
+    // The function needs a real context. If it destructures its argument, it has already read the event.
   }
   return isRead;
 }
 
-/** What `enqueueActions` requests and what the context holds are known only when the machine runs. */
+/** Checks each step at run time, because the actions of `enqueueActions` and the context are not known before. */
 export function stepCheck(effects: readonly string[]): CheckStep {
   const known = new Set([...effects, ...Object.keys(kernelEffects), 'xstate.raise', 'xstate.cancel']);
   return (context, actions) => {

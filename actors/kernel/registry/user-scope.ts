@@ -1,4 +1,4 @@
-// What the effects of a user's kind can do, and the event by which its machine follows related objects.
+// The scope of a user's effects, and the event that reports related objects to a user's machine.
 
 import type { AnyEventObject } from 'xstate';
 import type { TypedKind } from '../../../messaging/client/handle.ts';
@@ -98,7 +98,7 @@ export function observeRelated(
     const newest = revisions.reduce((most, revision) => Math.max(most, revision), 0);
     const { generation } = scope.context.object.metadata;
     const digest = `${newest}/${hashOf(JSON.stringify([scope.value, generation, revisions]))}`;
-    // Copies, since the view is shared with other actors.
+    // Clone the objects, because the view is shared with other actors.
     const objects = (entries: ViewEntry[]) =>
       entries.map(({ record, revision }) => structuredClone(presentRecord(record, revision)));
     return { type: 'related.changed', digest, children: objects(children), watched: objects(watched) };

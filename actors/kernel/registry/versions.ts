@@ -1,13 +1,13 @@
-// Versions of what is stored. Each kind's records have a version, 1 at first; an upgrade leads from one to the next and
-// back. A host reads every version up to its own and writes the newest that all living hosts can read, so that during a
-// rolling upgrade any host can go on with any actor. What was stored in a newer version than a host knows it does not
-// touch: it neither writes over it nor holds its shard while there is a host that can read it.
+// Record versions. Each kind's records have a version, starting at 1, and an upgrade converts to the next version and
+// back. A host reads every version up to its own, and writes the newest that all running hosts can read, so any host
+// can take over any actor during a rolling upgrade. A host never overwrites a record of a newer version than it knows,
+// and it holds no shards while another host can read that version.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Readable } from '../sharding/hosts.ts';
 import type { ActorRecord } from '../store/record.ts';
 import type { ActorDefinition } from './definition.ts';
 
-/** The version in which a kind's machine thinks. */
+/** The record version that the kind's machine uses. */
 export function newestVersion({ upgrades = [] }: ActorDefinition): number {
   return 1 + upgrades.length;
 }
@@ -16,7 +16,7 @@ export function versionOf({ actor }: ActorRecord): number {
   return actor.version ?? 1;
 }
 
-/** A stored record as the kind's machine knows it. Errors: `UNAVAILABLE` when it is from a newer Troupe. */
+/** Upgrades a stored record to the newest version. Errors: `UNAVAILABLE` if a newer Troupe wrote it. */
 export function upgraded(record: ActorRecord, definition: ActorDefinition, key: string): ActorRecord {
   const version = versionOf(record);
   const newest = newestVersion(definition);
@@ -31,7 +31,9 @@ export function upgraded(record: ActorRecord, definition: ActorDefinition, key: 
   return steps.reduce((older, { up }) => up(older), record);
 }
 
-/** For display. A host writes the oldest version until it has heard the others, and versions can rename states. */
+/**
+ * Upgrades a record for display. A new host writes old versions until it knows its peers, and state names may differ.
+ */
 export function inNewestVersion(
   record: ActorRecord,
   definition: ActorDefinition | undefined,
@@ -42,7 +44,7 @@ export function inNewestVersion(
     : record;
 }
 
-/** A record as it is stored for hosts that read up to `version`. */
+/** Converts a record to `version`, for hosts that cannot read a newer one. */
 export function downgraded(record: ActorRecord, definition: ActorDefinition, version: number): ActorRecord {
   const steps = (definition.upgrades ?? []).slice(version - 1).reverse();
   const { object, actor } = steps.reduce((newer, { down }) => down(newer), record);
@@ -50,7 +52,7 @@ export function downgraded(record: ActorRecord, definition: ActorDefinition, ver
   return { object, actor: version > 1 ? { ...rest, version } : rest };
 }
 
-/** What these definitions can read, as heartbeats say it. */
+/** The record versions that these definitions can read, in the format of heartbeats. */
 export function readableBy(definitions: readonly ActorDefinition[]): Readable {
   const versions = definitions.map(
     (definition) => [definition.kind.plural, newestVersion(definition)] as const,
@@ -58,11 +60,11 @@ export function readableBy(definitions: readonly ActorDefinition[]): Readable {
   return Object.fromEntries(versions.filter(([, version]) => version > 1));
 }
 
-/** The newest version of each kind that is stored. It never goes down while a host lives. */
+/** The newest stored version of each kind. It never decreases while a host runs. */
 export class StoredVersions {
   private readonly newest = new Map<string, number>();
 
-  /** Returns true when this is news. */
+  /** Records the version of a stored record. Returns true if it is the newest so far. */
   note(plural: string, record: ActorRecord): boolean {
     const version = versionOf(record);
     if (version <= (this.newest.get(plural) ?? 1)) return false;
@@ -70,7 +72,7 @@ export class StoredVersions {
     return true;
   }
 
-  /** Of these hosts, those that can read all that is stored; when none can, each does what it can. */
+  /** The hosts that can read every stored version, or all hosts if none can. */
   able(hosts: readonly string[], readsOf: (host: string) => Readable | undefined): readonly string[] {
     if (this.newest.size === 0) return hosts;
     const able = hosts.filter((host) =>

@@ -1,7 +1,9 @@
-// Which way a question to an actor takes: over the bus, also to one of this host, so that nothing works only locally.
-// Two questions go straight into a mailbox here. One of the door has crossed the bus once already, as bytes
-// (docs/decisions/0001-local-request-delivery.md). One between actors whose shards are both handed over would find
-// nobody: no host listens for them then, and what is under way for the one may need the other to come to its end.
+// Chooses the path of a request to an actor. Requests normally use the bus, even for an actor on this host, so that
+// nothing works only locally. Two cases are delivered directly to a local mailbox:
+//
+// - A request from the NATS API, which has already crossed the bus (docs/decisions/0001-door-to-mailbox.md).
+// - A request between two actors whose shards are both being handed over. No host is subscribed to their mailboxes
+//   then, and the in-flight work of one actor may need the other in order to finish.
 import type { AnyEventObject } from 'xstate';
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
@@ -12,20 +14,20 @@ import type { Answer } from '../activation/mailbox.ts';
 import type { KernelLimits } from '../limits.ts';
 import { LEAST_TRY_MS, type Router, type Sender } from './router.ts';
 
-/** What an actor answered. */
+/** The reply of an actor. */
 export interface Done {
   readonly value: unknown;
   readonly headers: Headers;
 }
 
-/** What is needed of the host. */
+/** The parts of the host that this class uses. */
 export interface AskingHost {
   readonly world: World;
   readonly limits: KernelLimits;
   readonly router: Router;
   /** True while this host may act for the actor. */
   owns(id: ActorId): boolean;
-  /** True while something new may be begun for it here. */
+  /** True while new work may start for the actor on this host. */
   accepts(id: ActorId): boolean;
   nextId(): string;
 }
@@ -39,13 +41,13 @@ export class Asking {
     this.catalog = catalog;
   }
 
-  /** For the door. `onDone` is called before anything else that follows from the commit; refusals are thrown. */
+  /** Sends an API request. `onDone` runs before any other consequence of the commit. A rejection is thrown. */
   async ask(id: ActorId, event: AnyEventObject, sender: Sender, onDone: (done: Done) => void): Promise<void> {
     if (this.host.accepts(id)) await this.askHere(id, event, sender, onDone);
     else onDone(await this.host.router.ask(id, event, sender));
   }
 
-  /** For an actor of this host. */
+  /** Sends a request from an actor of this host. */
   async askBetween(from: ActorId, to: ActorId, event: AnyEventObject, sender: Sender): Promise<unknown> {
     if (!this.isHandedOver(from) || !this.isHandedOver(to)) {
       return (await this.host.router.ask(to, event, sender)).value;
@@ -85,7 +87,7 @@ export class Asking {
   }
 }
 
-/** As the bus hands it over. */
+/** Copies a value by serializing it, as the bus would. */
 function copyOf<T>(value: T): T {
   return decode(encode(value)) as T;
 }

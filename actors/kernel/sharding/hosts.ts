@@ -1,13 +1,13 @@
-// Which hosts live, by their heartbeats on the bus: each says every second who it is, that it hears itself, and which
-// records it can read. Nothing of it is stored, so that no election of a store's leader can make a living host look
-// dead. Time is measured where a heartbeat arrives, never by comparing clocks, and silence counts only while this
-// process was listening: one that was paused has heard nobody, and buries nobody for it.
+// Host membership, based on heartbeats on the bus. Every second, each host publishes its identity, its state and the
+// record versions that it can read. Heartbeats are not stored, so a leader election in the store cannot make a running
+// host look dead. The receiver measures time, so clocks are never compared. A missing heartbeat counts only while this
+// process was subscribed and running, so a host that was paused does not declare the others dead.
 //
-// One that is late is asked on a subject of its own. Where nobody listens there any more, its connection and most
-// likely its process are gone, and its lease need not be waited for; one that comes back then begins with nothing.
+// A host whose heartbeat is late is pinged on its own subject. "No responders" means that its connection is closed and
+// its process has most likely exited, so its lease ends early. If it reconnects, it starts with no shards.
 //
-// A host that does not hear itself for `selfFenceMs` is not to act: it was paused or cut off, and others may have taken
-// its place. It says so, should they hear it, and when it hears itself again it begins with nothing.
+// A host that does not receive its own heartbeats for `selfFenceMs` fences itself: it was paused or disconnected, and
+// others may have taken over. It reports this in its heartbeats, and starts with no shards when it recovers.
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
@@ -15,26 +15,26 @@ import { hasCode } from '../../../schemas/errors.ts';
 import type { KernelLimits } from '../limits.ts';
 import { isLater, type Life } from './namesake.ts';
 
-/** The newest version of each kind's records that a host can read; 1 where nothing is said. */
+/** The newest record version of each kind that a host can read; 1 for a kind that is not listed. */
 export type Readable = Readonly<Record<string, number>>;
 
 interface Beat extends Life {
   readonly host: string;
-  /** Grows with each heartbeat of an incarnation, so that a late one says nothing. */
+  /** Increases with each heartbeat of an incarnation, so that a reordered one is ignored. */
   readonly number: number;
   /** The sender's own monotonic time. */
   readonly sentAt: number;
-  /** `serving`: takes shards; `leaving`: keeps what it holds until that is handed over; `gone`; `deaf`: may not act. */
+  /** `serving`: acquires shards; `leaving`: keeps its shards until handover; `gone`: stopped; `deaf`: self-fenced. */
   readonly state: 'serving' | 'leaving' | 'gone' | 'deaf';
   readonly reads: Readable;
   // COMPAT(0.1.0): optional in a mixed-version cluster.
-  /** The shards that it holds; older hosts do not say. */
+  /** The shards that it holds. Older hosts omit it. */
   readonly holds?: readonly number[];
 }
 
 interface Heard {
   readonly beat: Beat;
-  /** Monotonic time of arrival here. */
+  /** The monotonic time of arrival on this host. */
   readonly at: number;
 }
 
@@ -48,22 +48,22 @@ export interface HostsOptions {
   readonly limits: KernelLimits;
   readonly reads: Readable;
   readonly holds: () => readonly number[];
-  /** As {@link Life.since}. */
+  /** See {@link Life.since}. */
   readonly since: () => number | undefined;
-  /** Somebody came, went or was heard. */
+  /** Called when a host joins, leaves or changes state, and once per heartbeat interval. */
   readonly onChange: () => void;
-  /** This host hears itself again after it did not for too long: whatever it held may be another's. */
+  /** Called when this host recovers from self-fencing or a disconnect. Its shards may have new owners. */
   readonly onLapsed: () => void;
-  /** A later process has this host's name: this one is to end. */
+  /** Called when a newer process has this host's name, so this one must stop. */
   readonly onReplaced: () => void;
 }
 
 const EMPTY = new Uint8Array(0);
-/** In heartbeats: later than this is late. */
+/** A heartbeat is late after this many heartbeat intervals. */
 const LATE = 1.5;
-/** Asked so often before nobody is taken to be there: a connection may just be moving to another server. */
+/** Pings before a host is declared dead. More than one, since its connection may be moving to another server. */
 const ASKED = 2;
-/** Dead incarnations that are remembered. */
+/** The number of dead incarnations that are remembered. */
 const REMEMBERED = 64;
 
 export class Hosts {
@@ -71,16 +71,16 @@ export class Hosts {
   private readonly heard = new Map<string, Heard>();
   private readonly stopping = new AbortController();
   private readonly asking = new Set<string>();
-  /** Incarnations whose connection was found gone. */
+  /** Incarnations whose ping had no responders. */
   private readonly gone = new Set<string>();
   private subscriptions: Subscription[] = [];
   private lostAt: number | undefined;
   private stopStatus: () => void = () => {};
-  /** Since when silence of others says something. */
+  /** The start of the period in which missing heartbeats count. */
   private listeningSince: number;
-  /** When the newest heartbeat that came back to us was sent. */
+  /** The send time of the newest own heartbeat that this host has received. */
   private renewedAt: number;
-  /** The last heartbeat of this host, which needs no decoding when it comes back. */
+  /** This host's last heartbeat, kept so that it needs no decoding when it is received. */
   private sent: { readonly beat: Beat; readonly data: Uint8Array } | undefined;
   private number = 0;
   private leaving = false;
@@ -106,23 +106,23 @@ export class Hosts {
     void this.keepBeating();
   }
 
-  /** After so long without a connection others have found nobody here. */
+  /** Handles a reconnect. After half a heartbeat interval offline, other hosts may have declared this one dead. */
   private connected(): void {
     const { clock, limits, onLapsed } = this.options;
     const lostMs = this.lostAt === undefined ? 0 : clock.monotonic() - this.lostAt;
     this.lostAt = undefined;
-    // From where it was, others could not be found.
+    // Pings may have failed because of the old connection, so discard their results.
     this.gone.clear();
     if (lostMs >= limits.heartbeatMs / 2) onLapsed();
     this.beat(this.state());
   }
 
-  /** False when this host has not heard itself for too long and must not act. */
+  /** False if this host has not received its own heartbeat for `selfFenceMs` and must not act. */
   get fresh(): boolean {
     return this.options.clock.monotonic() - this.renewedAt < this.options.limits.selfFenceMs;
   }
 
-  /** Hosts that take shards, sorted; this one among them unless it leaves. */
+  /** The sorted names of the hosts that acquire shards, including this one unless it is leaving. */
   serving(): string[] {
     this.sweep();
     const names = new Set(this.leaving ? [] : [this.options.host]);
@@ -131,24 +131,24 @@ export class Hosts {
     return [...names].sort();
   }
 
-  /** True when that host may still act on what it has claimed. */
+  /** True if that host may still act on its leases. */
   isAlive(host: string, incarnation: string): boolean {
     if (host === this.options.host) return incarnation === this.options.incarnation;
     if (this.gone.has(incarnation)) return false;
     this.sweep();
     const last = this.heard.get(host);
-    // One never heard of gets the time that one heard of has.
+    // A host without a heartbeat so far gets a full lease period too.
     if (!last) return this.options.clock.monotonic() - this.listeningSince < this.options.limits.leaseMs;
     return last.beat.incarnation === incarnation && ['serving', 'leaving'].includes(last.beat.state);
   }
 
-  /** True when that host lives and says that it does not hold the shard, whatever it has claimed. */
+  /** True if that host's heartbeat does not list the shard, whatever its lease says. */
   denies(host: string, incarnation: string, shard: number): boolean {
     const beat = this.heard.get(host)?.beat;
     return beat?.incarnation === incarnation && beat.holds !== undefined && !beat.holds.includes(shard);
   }
 
-  /** The newest version of a kind's records that every living host can read; 1 before all have been heard. */
+  /** The newest record version of a kind that every running host can read; 1 during the first lease period. */
   readableByAll(plural: string): number {
     const { clock, limits } = this.options;
     if (clock.monotonic() - this.listeningSince < limits.leaseMs) return 1;
@@ -157,24 +157,24 @@ export class Hosts {
     return Math.min(...all.map((reads) => reads[plural] ?? 1));
   }
 
-  /** What a host said it can read; undefined for one that is not heard. */
+  /** The record versions that a host can read; undefined if it has no current heartbeat. */
   readsOf(host: string): Readable | undefined {
     return host === this.options.host ? this.options.reads : this.heard.get(host)?.beat.reads;
   }
 
-  /** From now on this host takes nothing; the others are told before it gives anything back. */
+  /** Stops acquiring shards, and notifies the other hosts before any shard is released. */
   leave(): void {
     this.leaving = true;
     this.beat('leaving');
   }
 
-  /** Says that it is gone, so that others need not wait for the lease to end. */
+  /** Announces that this host has stopped, so that others need not wait for its leases to expire. */
   stop(): void {
     this.beat('gone');
     this.abandon();
   }
 
-  /** Ends without a word, as a crash does. */
+  /** Stops without an announcement, like a crash. */
   abandon(): void {
     this.stopping.abort();
     for (const subscription of this.subscriptions) subscription.unsubscribe();
@@ -193,7 +193,7 @@ export class Hosts {
     }
   }
 
-  /** Whether a host that is late is still there; whatever else the answer is, its lease decides. */
+  /** Pings a host whose heartbeat is late. Only "no responders" removes it before its lease expires. */
   private async askLate(name: string, heard: Heard): Promise<void> {
     const { bus, clock, subjects, limits, onChange } = this.options;
     if (clock.monotonic() - heard.at < LATE * limits.heartbeatMs || this.asking.has(name)) return;
@@ -242,14 +242,14 @@ export class Hosts {
     }
   }
 
-  /** Anybody can send on the subject: what is no heartbeat says nothing. */
+  /** Any client can publish on the subject, so invalid heartbeats are ignored. */
   private hearSafely(message: Message): void {
     try {
       const { sent } = this;
       const isOwn = sent !== undefined && Buffer.compare(sent.data, message.data) === 0;
       const beat = isOwn ? sent.beat : (decode(message.data) as Beat);
       const isBeat = typeof beat?.host === 'string' && Number.isFinite(beat.number) && beat.reads;
-      // Nobody speaks for another.
+      // A heartbeat counts only on its own host's subject.
       if (isBeat && message.subject === this.options.subjects.hostBeat(beat.host)) this.hear(beat);
     } catch (error) {
       this.options.trace.log('error', 'ignoring an invalid heartbeat', { message: String(error) });
@@ -284,7 +284,7 @@ export class Hosts {
     }
     this.renewedAt = sentAt;
     if (!lapsed) return;
-    // The others have last heard that it may not act.
+    // Announce the recovery at once, because the last heartbeat reported this host as self-fenced.
     this.beat(this.state());
     onChange();
   }
@@ -298,7 +298,7 @@ export class Hosts {
     }
   }
 
-  /** Forgets those whose lease is over. */
+  /** Removes the hosts whose lease has expired. */
   private sweep(): void {
     const { clock, limits } = this.options;
     const now = clock.monotonic();

@@ -1,7 +1,6 @@
-// Who holds which shard, in the leases bucket. A claim names a host and its incarnation and is as good as that host's
-// heartbeat (hosts.ts), so that claims need no renewal of their own and are written only when a shard changes hands.
-// A claim may be wrong for a moment: correctness never depends on it, only the compare-and-set of records does (see
-// activation.ts).
+// Shard leases in the leases bucket. A lease names a host and its incarnation, and is valid as long as that host sends
+// heartbeats (hosts.ts). So leases need no renewal, and are written only when a shard changes owner. A lease can be
+// wrong for a moment: correctness depends only on the compare-and-set of records (see activation.ts).
 
 import { decode, encode } from '../../../messaging/envelope.ts';
 import type { Bucket, Clock, Entry, Trace } from '../../../messaging/ports.ts';
@@ -10,10 +9,10 @@ import { hasCode } from '../../../schemas/errors.ts';
 import type { Hosts } from './hosts.ts';
 
 export interface Claim {
-  /** Empty when its last holder gave it back. */
+  /** Empty if the last holder released the lease. */
   readonly host: string;
   readonly incarnation: string;
-  /** Given back with nothing under way: the next holder need not ask again for what its actors want. */
+  /** True if it was released with no work in flight, so the next holder need not resume its actors' effects. */
   readonly finished?: boolean;
   readonly revision: number;
 }
@@ -35,7 +34,7 @@ const MOST_RETRY_MS = 2_000;
 
 export class Leases {
   readonly claims = new Map<number, Claim>();
-  /** Revision of the bucket when this host first knew all of it: grows with each claim that anybody makes. */
+  /** The bucket's revision when this host first loaded it. Every lease write increases the bucket's revision. */
   since: number | undefined;
   private readonly options: LeasesOptions;
   private readonly stopping = new AbortController();
@@ -45,12 +44,12 @@ export class Leases {
     this.options = options;
   }
 
-  /** False while it is not known who has claimed what. */
+  /** False while the leases are being loaded. */
   get isCurrent(): boolean {
     return this.current;
   }
 
-  /** Resolves when what there is has been read. */
+  /** Resolves when the existing leases are loaded. */
   start(): Promise<void> {
     return new Promise<void>((resolve, reject) => void this.follow(resolve, reject));
   }
@@ -59,7 +58,7 @@ export class Leases {
     this.stopping.abort();
   }
 
-  /** True when the holder of a claim may still act on it. */
+  /** True if the holder of a lease may still act on it. */
   isHeld({ host, incarnation }: Claim): boolean {
     return host !== '' && this.options.hosts.isAlive(host, incarnation);
   }
@@ -69,13 +68,13 @@ export class Leases {
     return claim?.host === host && claim.incarnation === incarnation;
   }
 
-  /** Claims a shard; resolves to false when somebody else was faster, or it is not known. */
+  /** Acquires a shard's lease. Resolves to false if another host won or the outcome is unknown. */
   claim(shard: number): Promise<boolean> {
     const { host, incarnation } = this.options;
     return this.write(shard, { host, incarnation });
   }
 
-  /** Gives a claim back. */
+  /** Releases a shard's lease. */
   giveBack(shard: number, finished: boolean): Promise<boolean> {
     return this.write(shard, { host: '', incarnation: this.options.incarnation, finished });
   }
@@ -94,13 +93,13 @@ export class Leases {
   }
 
   /**
-   * Asks the store's leader for what it has instead of what it refused: a watch is told by another server, which may
-   * never hear of it. That may be older: servers that were alone can lose what is kept in memory.
+   * Reads the lease from the store's leader after a failed compare-and-set, because the watch is served by another
+   * server that may never get the update. The result may be older: isolated servers can lose in-memory data.
    */
   private async look(shard: number, refused: number): Promise<void> {
     try {
       const entry = await this.options.bucket.get(`${this.family}.${shard}`);
-      // Unless something newer has been told meanwhile.
+      // Drop the cached lease, unless the watch has delivered a newer one meanwhile.
       if (this.claims.get(shard)?.revision === refused) this.claims.delete(shard);
       if (entry) this.takeSafely(entry);
     } catch (error) {
@@ -134,7 +133,7 @@ export class Leases {
     onCurrent();
   }
 
-  /** Anybody can write into the bucket: what is no lease says nothing. */
+  /** Any client can write to the bucket, so invalid leases are ignored. */
   private takeSafely(entry: Entry): void {
     try {
       this.take(entry);
@@ -149,7 +148,7 @@ export class Leases {
   private take(entry: Entry): void {
     const [family, token = ''] = entry.key.split('.');
     if (family !== this.family) return;
-    // A key that somebody removed is a claim of nobody.
+    // A deleted key is a lease without a holder.
     const value = (entry.operation === 'put' ? decode(entry.value) : undefined) as Partial<Claim> | undefined;
     const text = (given: unknown) => (typeof given === 'string' ? given : '');
     this.note(Number(token), {

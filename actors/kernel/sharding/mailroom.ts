@@ -1,6 +1,6 @@
-// Listens to the mailboxes of the shards that a host holds: what actors and hosts send, and what nodes send below
-// their own prefixes. Of a node the sender is stamped from the subject, which NATS lets no other node use; whatever
-// its headers say is not looked at. Decides nothing about the mail itself.
+// Subscribes to the mailbox subjects of the shards that a host holds: those for actors and hosts, and those under each
+// node's prefix. A node's identity is taken from the subject, which NATS lets no other node use, and never from the
+// headers. The listener only authorizes and delivers messages.
 import { asTroupeError, HEADER } from '../../../messaging/envelope.ts';
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
@@ -15,7 +15,7 @@ export interface MailroomOptions {
   readonly clock: Clock;
   readonly trace: Trace;
   readonly subjects: Subjects;
-  /** Without them nodes are not heard. */
+  /** The authorization rules for nodes. Without them, the node subjects are not subscribed. */
   readonly rules: NodeRules | undefined;
   readonly newId: () => string;
   readonly deliver: (id: ActorId, mail: Mail) => void;
@@ -28,7 +28,7 @@ export class Mailroom {
     this.options = options;
   }
 
-  /** Listens to the mailboxes of a shard. */
+  /** Subscribes to the mailboxes of a shard. */
   listen(shard: number): Subscription {
     const { bus, subjects, rules } = this.options;
     const mine = [subjects.mailShard(shard)];

@@ -1,6 +1,6 @@
-// One name, one host: two that live under the same would take every shard from each other for ever. Who begins asks
-// first whether somebody answers by its name. Where that says nothing, since both begin at once or the other one was
-// paused or cut off, heartbeats tell: the later one stays.
+// Keeps host names unique, because two hosts with one name would keep taking shards from each other. A starting host
+// first pings its own name. If that misses a duplicate (both start at once, or the other was paused or disconnected),
+// heartbeats reveal it, and the newer process stays.
 import type { Bus, Clock } from '../../../messaging/ports.ts';
 import type { Subjects } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -9,10 +9,10 @@ import type { KernelLimits } from '../limits.ts';
 const EMPTY = new Uint8Array(0);
 const ASK_AGAIN_MS = 100;
 
-/** A process as a host, among all that have had its name. */
+/** Identifies one process among all that have used a host name. */
 export interface Life {
   readonly incarnation: string;
-  /** Revision of the leases when it began, which grows with every claim; undefined before that is known. */
+  /** The revision of the leases bucket at its start, which increases with every lease write. Undefined until loaded. */
   readonly since?: number;
 }
 
@@ -24,7 +24,7 @@ export interface NameOptions {
   readonly limits: KernelLimits;
 }
 
-/** Resolves when nobody answers by the name: one that ends has time to hand over. Errors: `SETUP`. */
+/** Resolves when no host responds under the name. A stopping host gets time to hand over. Errors: `SETUP`. */
 export async function untilNameIsFree(options: NameOptions): Promise<void> {
   const { bus, clock, subjects, host, limits } = options;
   const until = clock.monotonic() + limits.leaseMs;
@@ -34,7 +34,7 @@ export async function untilNameIsFree(options: NameOptions): Promise<void> {
   }
 }
 
-/** Whether a host of that name answers. */
+/** True if a host with that name responds to a ping. */
 export async function answersAs(
   host: string,
   { bus, subjects, withinMs }: Pick<NameOptions, 'bus' | 'subjects'> & { readonly withinMs: number },
@@ -48,7 +48,7 @@ export async function answersAs(
   }
 }
 
-/** Whether the first began after the second; each process comes to the same answer. False while it is not known. */
+/** True if the first process started after the second. Both compute the same result. False while it is unknown. */
 export function isLater(one: Life, other: Life): boolean {
   if (one.since === undefined || other.since === undefined) return false;
   return one.since === other.since ? one.incarnation > other.incarnation : one.since > other.since;

@@ -1,5 +1,5 @@
-// Sends a message to the host that owns an actor, over the bus even when that host is this one, so that nothing works
-// only locally. It retries for as long as the sender may wait. Writes are numbered, so that a retry is recognised.
+// Sends a message to the host that owns an actor. It uses the bus even for this host, so that nothing works only
+// locally. It retries until the sender's timeout. Writes have sequence numbers, so that a retry is recognised.
 
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import { answerOf, decode, encode, HEADER } from '../../../messaging/envelope.ts';
@@ -36,28 +36,28 @@ export interface Sender {
   readonly identity?: Identity;
   readonly traceparent?: string;
   readonly options?: Readonly<Record<string, unknown>>;
-  /** Which machine of a node's name is spoken to. */
+  /** The node's epoch, which selects one of the machines that have used its name. */
   readonly epoch?: number;
-  /** False once who asks may not any more: it is not asked again then. */
+  /** Stops the retries once it returns false, such as when the sender has moved to another host. */
   readonly mayAsk?: () => boolean;
-  /** Overrides the usual bound on the whole question. */
+  /** Overrides the default timeout of the whole request. */
   readonly withinMs?: number;
-  /** It asks again by itself, later each time: an answer that says UNAVAILABLE is one, too. */
+  /** The sender retries with its own backoff, so the router does not retry an UNAVAILABLE reply or a timeout. */
   readonly isPatient?: boolean;
 }
 
-/** What the attempts of one request share. */
+/** The state shared by the attempts of one request. */
 interface Attempts {
   /** An attempt may have been applied. */
   isUnsure: boolean;
   readonly stamp?: (isRetry: boolean) => Stamp;
 }
 
-/** Messages that the kernel sends to every actor. They carry state, so a repetition does no harm. */
+/** Messages that the kernel sends to every actor. They are idempotent. */
 const LEVEL_TRIGGERED = /^(actor|child)\./;
 const FIRST_RETRY_MS = 20;
 const MOST_RETRY_MS = 1_000;
-/** A try that has less time than this is not begun: what was told before says more than its silence. */
+/** No attempt starts with less time left than this, because the previous error is more useful than a timeout. */
 export const LEAST_TRY_MS = 1_000;
 
 export class Router {
@@ -68,7 +68,7 @@ export class Router {
     this.options = options;
   }
 
-  /** Resolves to the actor's reply after its commit. Errors: its refusal; `TIMEOUT` if the outcome is unknown. */
+  /** Resolves to the actor's reply after its commit. Errors: its rejection; `TIMEOUT` if the outcome is unknown. */
   async ask(to: ActorId, event: object, sender: Sender): Promise<{ value: unknown; headers: Headers }> {
     const { subjects, limits, newId, view } = this.options;
     const isHosted = this.options.isHosted?.(to.plural) === true;
@@ -106,7 +106,7 @@ export class Router {
     }
   }
 
-  /** Asks a node's agent. */
+  /** Sends a request to a node's agent. */
   async askNode(node: string, verb: string, body: unknown, sender: Sender): Promise<unknown> {
     const subject = this.options.subjects.node(node, verb);
     return answerOf(await this.repeat(subject, encode(body), sender, `node "${node}"`));
@@ -154,7 +154,7 @@ export class Router {
       } catch (error) {
         if (!hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
         attempts.isUnsure ||= error.code === 'TIMEOUT';
-        // Who may have heard it is not asked again in its name.
+        // The receiver may have got a request that timed out, so a sender with its own backoff decides on the retry.
         const isOver = isLast() || (sender.isPatient && hasCode(error, 'TIMEOUT'));
         if (isOver) throw unanswered(error, who, withinMs);
       }

@@ -1,7 +1,7 @@
-// Which shards this host holds. Rendezvous hashing over the hosts that serve says who should hold a shard; the claim in
-// the leases bucket says who does. A host takes what it should hold once nobody living holds it. What another should
-// hold it *releases*: it takes nothing new for the shard, finishes what it has, and only then gives the claim back, so
-// that the next holder finds nothing half done. On doubt it lets go of everything first and asks later.
+// Balances the shards that this host holds. Rendezvous hashing over the serving hosts gives each shard's desired owner,
+// and its lease gives the actual one. A host acquires a desired shard once no running host holds it. To release a
+// shard, it stops accepting new work, drains the work in flight and only then releases the lease, so the next owner
+// finds nothing half done. A host that cannot confirm its ownership drops all shards at once.
 import { hashOf } from '../../../messaging/identity.ts';
 import type { Clock, Trace } from '../../../messaging/ports.ts';
 import type { KernelLimits } from '../limits.ts';
@@ -15,15 +15,15 @@ export interface ShardsOptions {
   readonly trace: Trace;
   readonly host: string;
   readonly limits: KernelLimits;
-  /** Of the hosts that serve, those that can read what is stored. */
+  /** Filters the serving hosts to those that can read all stored records. */
   readonly able: (serving: readonly string[]) => readonly string[];
-  /** Begin to act for the shard. `finished`: its last holder left nothing under way. */
+  /** Starts serving the shard. `finished` is true if the previous owner left no work in flight. */
   readonly onTake: (shard: number, finished: boolean) => void;
-  /** Take nothing new for the shard and finish what there is; resolves when that is done, or has taken too long. */
+  /** Stops accepting work for the shard and drains it. Resolves when it is drained, or after a timeout. */
   readonly onRelease: (shard: number) => Promise<void>;
-  /** True when nothing waits or is under way for the shard. */
+  /** True if the shard has no queued messages or effects in flight. */
   readonly isIdle: (shard: number) => boolean;
-  /** Stop acting for the shard, at once. */
+  /** Stops serving the shard immediately. */
   readonly onDrop: (shard: number) => void;
 }
 
@@ -32,11 +32,11 @@ export class Shards {
   private readonly held = new Set<number>();
   private readonly busy = new Set<number>();
   private readonly releasing = new Set<number>();
-  /** Monotonic time at which somebody else took what this host held. */
+  /** By shard, the monotonic time at which another host took it from this one. */
   private readonly lostAt = new Map<number, number>();
-  /** …and since when somebody else has said that it does not hold what it seems to have claimed. */
+  /** By shard, since when the lease holder's heartbeats have not listed it. */
   private readonly deniedAt = new Map<number, number>();
-  /** Claims and hand-overs on their way. */
+  /** Acquisitions and releases in flight. */
   private readonly underWay = new Set<Promise<void>>();
   private preferences: { names: string; hosts: (string | undefined)[] } | undefined;
   private scheduled = false;
@@ -52,12 +52,12 @@ export class Shards {
     return this.held.has(shard) && this.options.hosts.fresh;
   }
 
-  /** True while it may also begin something new for it. */
+  /** True while this host may also start new work for the shard. */
   accepts(shard: number): boolean {
     return this.holds(shard) && !this.releasing.has(shard);
   }
 
-  /** True while the shard is held, even when this host may not act on it for the moment. */
+  /** True while the shard is held, even if this host is self-fenced. */
   has(shard: number): boolean {
     return this.held.has(shard);
   }
@@ -70,7 +70,7 @@ export class Shards {
     return [...this.held];
   }
 
-  /** Something has changed: look again, once for all that changes in this turn. */
+  /** Schedules one rebalance for all changes in this turn of the event loop. */
   consider(): void {
     if (this.scheduled || this.stopped) return;
     this.scheduled = true;
@@ -88,7 +88,7 @@ export class Shards {
     }
   }
 
-  /** Takes and gives back until held and wanted agree; the returned promise is for the first round. */
+  /** Acquires and releases shards to match the desired owners. The returned promise covers one round. */
   async balance(): Promise<void> {
     const { hosts, leases, limits, able, host } = this.options;
     if (!hosts.fresh) return this.letGo();
@@ -105,17 +105,17 @@ export class Shards {
         if (!mine) work.push(this.give(shard));
         else if (!claim) work.push(this.take(shard));
       } else if (mine && !this.isAnothers(shard, claim) && !this.isTooSoon(shard)) {
-        // Also what we seem to have claimed: only a new write shows that nobody else has since.
+        // Also rewrite a lease that seems to be ours: only a successful write proves that no other host has taken it.
         work.push(this.take(shard));
       } else if (claimedByMe) {
-        // The write that gave it back was lost: while the claim stands and we live, nobody else may take it.
+        // The release was lost. Retry it, because no other host can take the shard while this live host has the lease.
         work.push(this.give(shard));
       }
     }
     if (work.length > 0) await Promise.all(work);
   }
 
-  /** Who should hold each shard; worked out anew when somebody comes or goes, not at each heartbeat. */
+  /** The desired owner of each shard. It is recomputed when the membership changes, not on each heartbeat. */
   private preferencesOf(serving: readonly string[]): readonly (string | undefined)[] {
     const names = serving.join();
     if (this.preferences?.names !== names) {
@@ -125,7 +125,7 @@ export class Shards {
     return this.preferences.hosts;
   }
 
-  /** This host may not act: everything is dropped at once, and taken anew, by a write, when it may. */
+  /** Drops all shards immediately, because this host may not act. It must acquire each lease again later. */
   letGo(): void {
     if (this.held.size === 0) return;
     this.options.trace.log('warn', 'cannot confirm shard ownership: releasing all shards', {
@@ -134,14 +134,14 @@ export class Shards {
     for (const shard of [...this.held]) this.drop(shard);
   }
 
-  /** Releases everything and tells the others. */
+  /** Hands over all shards and releases their leases. */
   async stop(): Promise<void> {
     this.stopped = true;
     for (const shard of this.held) if (!this.busy.has(shard)) void this.give(shard);
     await Promise.all(this.underWay);
   }
 
-  /** Forgets everything without a word, as a crash does. */
+  /** Drops all shards without releasing their leases, like a crash. */
   abandon(): void {
     this.stopped = true;
     this.abandoned = true;
@@ -149,8 +149,8 @@ export class Shards {
   }
 
   /**
-   * Whether a living host has claimed the shard. One that says for as long as a lease that it does not hold it was
-   * told of another claim than we were: servers of a NATS cluster may disagree for ever, and nobody would act for it.
+   * True if another running host has the lease. The lease is ignored once that host's heartbeats have not listed the
+   * shard for a whole lease period: NATS servers can disagree permanently, and the shard would have no owner.
    */
   private isAnothers(shard: number, claim: Claim | undefined): boolean {
     const { hosts, leases, clock, limits } = this.options;
@@ -189,14 +189,14 @@ export class Shards {
     return done;
   }
 
-  /** `finished`: that nothing was under way when it was claimed, where it was not held since. */
+  /** Pass `finished` for a shard that was acquired but never served, to keep the previous owner's flag. */
   private async release(shard: number, finished: boolean): Promise<void> {
     this.busy.add(shard);
     try {
       if (this.held.has(shard)) {
         this.releasing.add(shard);
         await this.options.onRelease(shard);
-        // Seen in the same turn in which it is dropped, so that nothing can begin in between.
+        // Checked in the same turn as the drop, so that no work can start in between.
         finished = this.holds(shard) && this.options.isIdle(shard);
         this.drop(shard);
       }
@@ -213,13 +213,13 @@ export class Shards {
     this.options.onTake(shard, finished);
   }
 
-  /** Somebody else has claimed it, who does not take this host for alive. */
+  /** Drops a shard whose lease was taken by a host that considers this one dead. */
   private lose(shard: number): void {
     this.lostAt.set(shard, this.options.clock.monotonic());
     this.drop(shard);
   }
 
-  /** Two hosts that do not hear each other must not take a shard from each other without end. */
+  /** Delays reacquiring a lost shard, so that two partitioned hosts do not keep taking it from each other. */
   private isTooSoon(shard: number): boolean {
     const { clock, limits } = this.options;
     const lostAt = this.lostAt.get(shard);
@@ -232,7 +232,7 @@ export class Shards {
   }
 }
 
-/** Rendezvous hashing: every host that knows the same living hosts gives the same answer. */
+/** Rendezvous hashing: all hosts with the same membership compute the same owner. */
 export function preferred(shard: number, living: readonly string[]): string | undefined {
   let best: string | undefined;
   let most = -1;

@@ -1,5 +1,5 @@
-// What a host does for the shards it holds, from the moment it takes one until it lets go of it: listens to their
-// mailboxes, wakes the actors that want something, and, when a shard is handed over, brings to an end what was begun.
+// Serves the shards that a host holds, from acquisition to release. It subscribes to their mailboxes, activates their
+// unsettled actors, and drains a shard's work when it is handed over.
 import { type ActorId, idOfKey, shardOf } from '../../../messaging/identity.ts';
 import type { Subscription, World } from '../../../messaging/ports.ts';
 import type { Catalog } from '../activation/catalog.ts';
@@ -19,28 +19,28 @@ export interface TenureOptions {
   /** True while the actor belongs to this host. */
   readonly keeps: (id: ActorId) => boolean;
   readonly listen: (shard: number) => Subscription;
-  /** Has an actor reconcile: the last owner of its shard may have had changes queued for it. */
+  /** Queues a reconcile, because the shard's previous owner may have had changes queued for the actor. */
   readonly reconcile: (key: string) => void;
   readonly nextId: () => string;
 }
 
-/** Unsettled actors of newly taken shards, woken in one go and then after a pause. */
+/** Unsettled actors of newly acquired shards are activated in batches of this size, with a pause in between. */
 const WOKEN_AT_ONCE = 200;
 const WAKE_PAUSE_MS = 20;
 
 export class Tenure {
   private readonly options: TenureOptions;
   private readonly mailboxes = new Map<number, Subscription>();
-  /** Shards whose actors have not been looked at since they were taken. */
+  /** Newly acquired shards whose actors have not been scanned yet. */
   private readonly taken = new Set<number>();
-  /** Shards that were handed over with nothing under way. */
+  /** Shards that were handed over with no work in flight. */
   private readonly finished = new Set<number>();
 
   constructor(options: TenureOptions) {
     this.options = options;
   }
 
-  /** True when what the shard's actors want was asked for by its last holder, and answered or given up. */
+  /** True if the previous owner finished all effects of the shard's actors before the handover. */
   isFinished(shard: number): boolean {
     return this.finished.has(shard);
   }
@@ -53,14 +53,14 @@ export class Tenure {
     this.taken.add(shard);
   }
 
-  /** Nothing new comes in, and what there is comes to its end, if it does in time. */
+  /** Stops receiving messages for the shard, and waits for its work to finish, up to a timeout. */
   async finish(shard: number): Promise<void> {
     const { catalog, limits } = this.options;
     await this.inTime(this.mailboxes.get(shard)?.drain());
     await catalog.untilIdle(shard, limits.releaseMs);
   }
 
-  /** Waits for something that must not hold up the end. */
+  /** Waits for `work` for at most `releaseMs`, so that it cannot block a shutdown. */
   async inTime(work: Promise<void> | undefined): Promise<void> {
     if (!work) return;
     const over = new AbortController();
@@ -80,7 +80,7 @@ export class Tenure {
     this.mailboxes.clear();
   }
 
-  /** Finds, in one pass, what the actors of newly taken shards have to do: deadlines, and wants not yet met. */
+  /** Scans the view once for the actors of newly acquired shards: indexes deadlines and activates unsettled actors. */
   private wakeTaken(): void {
     const { view, catalog, deadlines, limits, signal, keeps } = this.options;
     const taken = new Set(this.taken);
@@ -100,7 +100,7 @@ export class Tenure {
     this.wake(wanting);
   }
 
-  /** A few at a time: each is read from the store. */
+  /** Activates in batches, because each actor is read from the store. */
   private wake(wanting: ActorId[]): void {
     const { world, catalog, signal, keeps, nextId } = this.options;
     if (signal.aborted) return;
@@ -111,7 +111,7 @@ export class Tenure {
   }
 }
 
-/** The no-op that makes a sleeping actor load and ask for what it wants. */
+/** The no-op message that loads an inactive actor, so that it resumes its effects. */
 function wakeMail(id: string): Mail {
   return { event: { type: WAKE }, id, answer: () => {} };
 }

@@ -3,7 +3,7 @@ import type { Change } from './view-entry.ts';
 
 export type ChangeListener = (change: Change) => void;
 
-/** Kinds with a cached list. Custom kinds come and go. */
+/** The maximum number of kinds with a cached list, since custom kinds can be added and removed. */
 const MAX_KINDS = 1_024;
 
 export class ChangeListeners {
@@ -27,7 +27,7 @@ export class ChangeListeners {
     this.byKind.clear();
   }
 
-  /** In order of registration. Later registrations do not change the result. */
+  /** The listeners of a kind, in order of registration. Later registrations do not change the returned list. */
   of(plural: string): readonly ChangeListener[] {
     const cached = this.byKind.get(plural);
     if (cached) return cached;

@@ -1,5 +1,5 @@
-// The record of the cluster itself: its identity, and what holds for all of it, fixed at the first start. A bucket that
-// has lost it is not an empty cluster but a damaged one, and is refused.
+// The cluster record: the cluster's identity and the settings that are fixed at its first start. A bucket that has
+// objects but no cluster record is damaged, and is rejected.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, World } from '../../../messaging/ports.ts';
@@ -9,20 +9,20 @@ import { timestamp } from '../../../schemas/time.ts';
 import { decodeRecord, encodeRecord } from './record.ts';
 import { DEFAULT_RETENTION } from './retention.ts';
 
-/** Longer than NATS takes to choose a leader. */
+/** Longer than a NATS leader election. */
 const PATIENCE_MS = 15_000;
 const FIRST_RETRY_MS = 20;
 const MOST_RETRY_MS = 1_000;
 
-/** What holds for the whole cluster, whoever asks later for something else. */
+/** Cluster-wide settings. Once stored, they take precedence over the options of later hosts. */
 export interface Settled {
   readonly shards: number;
   readonly [field: string]: unknown;
 }
 
 /**
- * Settles what is wanted and not settled yet; resolves to what holds. The servers may be choosing a leader just now, as
- * after a power cut: nobody waits for a host that starts, so it is patient. Errors: those of the store, `CONFLICT`.
+ * Stores the requested settings that are not stored yet, and resolves to the effective ones. It retries for a while,
+ * because NATS may be electing a leader, as after a power cut. Errors: those of the store, `CONFLICT`.
  */
 export async function ensureCluster(
   bucket: Bucket,

@@ -1,14 +1,14 @@
-// A bucket as a view reads it: a watch that reports every change it cannot deliver.
+// Wraps a bucket for a view, with a watch that reports every change that it cannot deliver.
 //
-// NATS skips removed entries silently: versions beyond a key's history limit, old Secret values, compacted history.
-// Revisions are consecutive, so each of these leaves a gap. A removed value has a successor, and the reader is
-// consistent again once it has read all that was stored when it last met a gap. A removed tombstone has none, but the
-// compactor advances the mark first; then the watch fails with GONE, and the reader loads the bucket again.
+// NATS silently skips removed entries: versions beyond a key's history limit, old Secret values and compacted history.
+// Revisions are consecutive, so each of these leaves a gap. A removed value has a successor, so the reader is
+// consistent again once it has read everything that was stored at its last gap. A removed tombstone has no successor,
+// but the compactor advances the mark first. The watch then fails with GONE, and the reader reloads the bucket.
 import type { Bucket, WatchEvent, WatchOptions } from '../../../messaging/ports.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { type CompactionMark, readMark } from './compaction-mark.ts';
 
-/** After `gap`, the entries do not add up to a state that the bucket had until the next `current`. */
+/** Between a `gap` and the next `current`, the entries do not form a consistent state of the bucket. */
 export type LogEvent = WatchEvent | { readonly type: 'gap' };
 
 type Source = Pick<Bucket, 'name' | 'get' | 'lastRevision' | 'watch'>;

@@ -5,9 +5,9 @@ import { changeKept, keptRecord, readKept } from './kept.ts';
 import type { ActorRecord } from './record.ts';
 
 export interface CompactionMark {
-  /** Values that were replaced or deleted at or before this revision may be gone. */
+  /** Values that were replaced or deleted at or before this revision may have been removed. */
   readonly compactedRevision: number;
-  /** Tombstones up to this revision may be gone. Never above `compactedRevision`. */
+  /** Tombstones up to this revision may have been removed. Never above `compactedRevision`. */
   readonly tombstoneRevision: number;
 }
 
@@ -21,7 +21,7 @@ export async function readMark(bucket: Pick<Bucket, 'get'>): Promise<CompactionM
   return markIn((await readKept(bucket, ID, { confirmed: true }))?.record);
 }
 
-/** When `compactedRevision` was written, in epoch milliseconds; undefined if the mark does not say. */
+/** When `compactedRevision` was written, in epoch milliseconds; undefined if the mark has no time. */
 export async function readCompactedAt(bucket: Bucket): Promise<number | undefined> {
   return statusIn((await readKept(bucket, ID))?.record).compactedAt;
 }

@@ -1,8 +1,8 @@
 // One host's term as compactor: it indexes the log and removes obsolete entries in bounded batches.
 //
-// A deleted object leaves in two steps: first its values, then, after a grace period, its tombstone. nats-server makes
-// removals durable only at its next sync, so a crash could otherwise restore a value without its tombstone. Every step
-// is idempotent and `Bucket.trim` never removes a current value, so two compactors at once do no harm.
+// A deleted object is removed in two steps: first its values, then, after a grace period, its tombstone. nats-server
+// makes removals durable only at its next sync, so a crash could otherwise restore a value without its tombstone. Every
+// step is idempotent and `Bucket.trim` never removes a current value, so two concurrent compactors are safe.
 import { isStoreFull } from '../../../messaging/buckets.ts';
 import type { Bucket, Clock } from '../../../messaging/ports.ts';
 import type { KernelLimits } from '../limits.ts';
@@ -96,7 +96,7 @@ export class Compaction {
       await advanceMark(bucket, mark);
     } catch (error) {
       if (!isStoreFull(error) && index.historyBytes <= quotaBytes) throw error;
-      // A full account refuses the mark too. Views stay correct, because no tombstone is removed here.
+      // An account that is over its quota rejects the mark too. Views stay correct, since no tombstone is removed here.
       await this.remove(values);
       await advanceMark(bucket, mark);
     }

@@ -12,7 +12,7 @@ const MAX_RETRY_MS = 8_000;
 export class Compactor {
   private readonly host: Host;
   private readonly subscriptions: readonly (() => void)[];
-  /** Applies before it is stored, so that it can free a full store. */
+  /** A policy that is not stored yet. It already applies, so that it can free a full store. */
   private unsaved: Retention | undefined;
   private compaction: Compaction | undefined;
   private pause = new AbortController();

@@ -1,8 +1,8 @@
-// How recently a view was known to have everything that a quorum has stored. Nothing is checked on a timer.
+// Tracks when a view was last confirmed to have every write that a quorum has stored. It checks on demand only.
 import type { Clock } from '../../../messaging/ports.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
 
-/** The oldest view that may authorize a request, keep a watch open, or answer `resourceVersion=0`. */
+/** The maximum age of a view that authorizes a request, keeps a watch open, or answers `resourceVersion=0`. */
 export const RECENT_MS = 5_000;
 
 interface Source {
@@ -55,13 +55,13 @@ export class Freshness {
   }
 }
 
-/** Rethrows the error of a read. A read applies nothing, so its timeout is no unknown outcome. */
+/** Rethrows the error of a read. A timeout becomes UNAVAILABLE, since a read cannot have an unknown outcome. */
 export function withoutLeader(cause: unknown): never {
   if (!hasCode(cause, 'UNAVAILABLE', 'TIMEOUT')) throw cause;
   throw new TroupeError('UNAVAILABLE', `the store has no confirmed leader: ${cause.message}`, { cause });
 }
 
-/** False if `work` fails or takes longer than `ms`. It keeps running. */
+/** False if `work` fails or takes longer than `ms`. The work is not cancelled. */
 export function succeedsWithin(clock: Clock, ms: number, work: Promise<unknown>): Promise<boolean> {
   return new Promise((resolve) => {
     const timer = clock.after(ms, () => resolve(false));

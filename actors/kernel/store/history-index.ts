@@ -71,7 +71,7 @@ export class HistoryIndex {
     if (!this.secretsOnly) this.retain({ key, revision, sizeBytes, by: revision, sinceMs: atMs });
   }
 
-  /** The oldest history: all that was obsolete at `untilMs`, and more until at most `keepBytes` remain. */
+  /** The oldest history: every entry that was obsolete at `untilMs`, and more until at most `keepBytes` remain. */
   expired(untilMs: number, keepBytes: number, maxCount: number): Obsolete[] {
     const batch: Obsolete[] = [];
     let remaining = this.historyBytes;

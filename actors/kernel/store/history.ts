@@ -1,4 +1,4 @@
-// What API clients may read of a view's past: the changes after a revision, and the objects as they were at one.
+// The recent history that API clients can read from a view: the changes after a revision, and snapshots at one.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Kind } from '../../../schemas/kinds.ts';
 import type { View } from './view.ts';

@@ -1,5 +1,5 @@
-// The buckets of a cluster, opened as every host opens them. Only the objects are kept on disk: claims and Events are
-// made anew when the servers lose them.
+// Opens the buckets of a cluster. Only the objects are stored on disk. Leases and Events are in memory, and are
+// recreated if the servers lose them.
 import type { Bucket, World } from '../../../messaging/ports.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { KERNEL_LIMITS, type KernelLimits } from '../limits.ts';
@@ -13,7 +13,7 @@ export interface HostBuckets {
 
 export interface OpenBuckets {
   readonly buckets: HostBuckets;
-  /** What was settled when the cluster began. */
+  /** The settings that were fixed when the cluster was created. */
   readonly settled: Settled;
 }
 
@@ -24,7 +24,7 @@ export interface ToOpen {
   readonly limits?: Partial<KernelLimits>;
 }
 
-/** `settles`: what is to hold for the cluster, where nothing else does yet. Errors: those of the store, `CONFLICT`. */
+/** `defaults` are the cluster settings to store if they are not set yet. Errors: those of the store, `CONFLICT`. */
 export async function openBuckets(
   { world, cluster, replicas, limits: own }: ToOpen,
   settles: Readonly<Record<string, unknown>> = {},

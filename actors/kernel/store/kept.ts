@@ -1,5 +1,5 @@
-// Records that no actor stands behind, such as claims and tokens: stored beside those of actors, read and written by
-// compare and set. Decides nothing.
+// Plain records, which have no actor, such as address allocations and tokens. They share the bucket with actor records,
+// and are written with compare-and-set.
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket, ReadOptions } from '../../../messaging/ports.ts';
@@ -13,10 +13,10 @@ export interface Kept<T = KubeObject> {
   readonly revision: number;
 }
 
-/** Several that change one record at once each find it changed by another meanwhile. */
+/** The maximum number of retries when concurrent writers conflict on one record. */
 const ATTEMPTS = 20;
 
-/** Nothing of it is ever wanted. */
+/** Wraps an object in a record that is always settled. */
 export function keptRecord(object: KubeObject): ActorRecord {
   const actor = { value: 'kept', context: {}, deadlines: {}, settled: true, createdBy: '', applied: '' };
   return { object, actor };
@@ -35,8 +35,8 @@ export async function readKept<Plural extends string>(
 }
 
 /**
- * Resolves to its new revision. Errors: `STALE_REVISION` when it is not what was read any more; revision 0: when there
- * is one.
+ * Resolves to the new revision. Errors: `STALE_REVISION` if the record has changed since `revision`, or if `revision`
+ * is 0 and the record exists.
  */
 export function writeKept(
   bucket: Bucket,
@@ -47,7 +47,7 @@ export function writeKept(
   return bucket.update(keyOf(id), encodeRecord(record), revision);
 }
 
-/** Writes what `change` makes of what is there; it is asked again when somebody else was quicker, and may throw. */
+/** Reads the record, applies `change` and writes the result. `change` runs again after a conflict, and may throw. */
 export async function changeKept(
   bucket: Bucket,
   id: ActorId,
@@ -65,7 +65,7 @@ export async function changeKept(
   }
 }
 
-/** Errors: `NOT_FOUND`, by the name that users know. */
+/** Errors: `NOT_FOUND`, with `missing` as its message. */
 export async function deleteKept(bucket: Bucket, id: ActorId, missing: string): Promise<void> {
   for (;;) {
     const kept = await readKept(bucket, id);
@@ -79,7 +79,7 @@ export async function deleteKept(bucket: Bucket, id: ActorId, missing: string): 
   }
 }
 
-/** All of one kind, each as it is now. */
+/** Lists the current records of one kind. */
 export async function listKept(bucket: Bucket, plural: string): Promise<ActorRecord[]> {
   const records: ActorRecord[] = [];
   for await (const event of bucket.watch({ filter: `${plural}._.*` })) {

@@ -1,11 +1,12 @@
-// The table in a record that tells what became of recent requests, so that a second copy is not applied. Pure.
+// The outcome table: the part of a record that lists recent requests, so that a duplicate is not applied. Pure.
 //
 // It maps each request to the revision that stored its outcome; that version of the record holds the reply. A request
-// is known by its session and number, or by the caller's own key. A tombstone passes the table to the next object.
+// is identified by its session and sequence number, or by the caller's own key. A tombstone passes the table on to the
+// next object with the same name.
 //
 // A session keeps only the numbers that its sender still waits for. Dropping a whole session raises `forgotten`, and a
-// request that was first sent before that revision is refused. So sessions are safe whatever the clocks say. Keys have
-// no such stamp: they are kept for a fixed time, and a full table refuses new ones.
+// request that was first sent before that revision is rejected. So sessions do not depend on clocks. Keys have no such
+// stamp: they are kept for a fixed time, and a full table rejects new ones.
 import { staleStamp } from '../../../messaging/outcome.ts';
 import type { Identity, Stamp } from '../../../messaging/session.ts';
 import { sha256 } from '../../../messaging/system/digest.ts';
@@ -23,11 +24,11 @@ const KEY_PERIOD_MS = 10_000;
 interface SessionEntry {
   readonly until: number;
   readonly floor: number;
-  /** Pairs of a number and its revision, oldest revision first. The revision of a refusal is negative. */
+  /** Pairs of a sequence number and its revision, oldest revision first. The revision of a rejection is negative. */
   readonly done: readonly (readonly [sequence: number, revision: number])[];
 }
 
-/** The request of this very commit. Its revision is not known yet, so the next commit enters it in the table. */
+/** The request of the current commit. Its revision is not known yet, so the next commit adds it to the table. */
 export interface CurrentRequest {
   /** The session, the number and the floor. */
   readonly stamp?: readonly [session: string, sequence: number, floor: number];
@@ -71,7 +72,7 @@ export function requestEntry(
   return identity.hasKey ? { stamp, ...keyed() } : { stamp, until };
 }
 
-/** The table of the version at `revision`, with that version's own request entered. */
+/** The table of the version at `revision`, including that version's own request. */
 export function committed(stored: Outcomes | undefined, revision: number): Outcomes | undefined {
   // A restored backup has new, lower revisions.
   const isRestored = (stored?.forgotten ?? 0) > revision;
@@ -89,7 +90,7 @@ export function committed(stored: Outcomes | undefined, revision: number): Outco
   return { sessions: { ...sessions, [session]: { until, floor, done } }, keys, forgotten };
 }
 
-/** The table without what has expired. `maxSessions` drops the least recent sessions too. */
+/** Removes expired entries, and the least recent sessions beyond `maxSessions`. */
 export function pruned(
   table: Outcomes | undefined,
   nowMs: number,
@@ -113,8 +114,8 @@ export function pruned(
 }
 
 /**
- * The stored outcome of a request, or undefined if it is new and there is room for it.
- * Errors: `TOO_MANY_REQUESTS`; `GONE` or `TIMEOUT` if the table no longer tells.
+ * The stored outcome of a request, or undefined if it is new and there is room for it. Errors: `TOO_MANY_REQUESTS`;
+ * `GONE` or `TIMEOUT` if its entry may have been dropped.
  */
 export function outcomeOf(
   table: Outcomes | undefined,
@@ -128,7 +129,7 @@ export function outcomeOf(
 }
 
 // COMPAT(0.2.0): converts stored request IDs to outcomes.
-/** The table of a record from before there were tables, which lists the IDs of its last requests. */
+/** Builds the table for a legacy record, which only lists the IDs of its last requests. */
 export function fromRequestIds(ids: readonly string[], revision: number, storedAtMs: number): Outcomes {
   const { until } = requestEntry('key', '', storedAtMs);
   return { keys: { [until!]: ids.map((id) => ` ${digestOf(id)}:${revision}`).join('') } };

@@ -1,4 +1,4 @@
-// The most recent values by key, within a budget of bytes. Two generations make eviction free of per-key bookkeeping.
+// A cache of the most recent values by key, within a byte budget. Two generations avoid per-key eviction state.
 
 export class Recent<T> {
   private readonly generationBytes: number;

@@ -1,5 +1,5 @@
-// What is stored for one actor: the object users see and the actor's own state, as readable JSON, so that
-// `nats kv get troupe_dev pods.default.web` shows a person what they expect. Absolute times, no secrets of the host.
+// The stored record of one actor: the object that users see and the actor's own state. It is readable JSON, as `nats kv
+// get troupe_dev pods.default.web` shows. Times are absolute, and it contains no secrets of the host.
 
 import { decode, encode } from '../../../messaging/envelope.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -9,7 +9,7 @@ import type { Outcomes } from './outcomes.ts';
 
 export interface Quarantine {
   readonly since: string;
-  /** The event that could not be decided on. */
+  /** The event whose step kept failing. */
   readonly event: string;
   readonly message: string;
 }
@@ -25,39 +25,39 @@ export interface ActorState {
   readonly context: Record<string, unknown>;
   /** Epoch milliseconds by deadline id; a fired deadline is removed by the commit that its event causes. */
   readonly deadlines: Readonly<Record<string, number>>;
-  /** When this was stored, by the clock that the deadlines are from; left out where there are none. */
+  /** The time of this commit, by the clock that set the deadlines. Omitted if there are no deadlines. */
   readonly storedAt?: number;
-  /** True when the actor wants nothing from the world. */
+  /** True if the state has no effects to resume. */
   readonly settled: boolean;
-  /** The message that created the actor: a repeated creation is recognised. */
+  /** The ID of the message that created the actor, which identifies a retried create. */
   readonly createdBy: string;
-  /** The message of this very commit: tells, after a lost reply, whether the write was done. */
+  /** The ID of this commit's message. After a lost reply, it shows whether the write was stored. */
   readonly applied: string;
   /** The user whose API request led to this commit. */
   readonly user?: string;
   /** The span of this commit, if it is part of a sampled trace. */
   readonly traceparent?: string;
-  /** What became of recent requests. */
+  /** The outcomes of recent requests. */
   readonly outcomes?: Outcomes;
   // COMPAT(0.2.0): stored field that `outcomes` replaces.
   /** @deprecated Only read: the IDs of the last requests, in a record that has no `outcomes`. */
   readonly requests?: readonly string[];
-  /** The highest revision that each sender of fenced messages has spoken from. */
+  /** The highest fence received from each sender. */
   readonly fences?: Readonly<Record<string, number>>;
   /** Digest of the related objects that the machine last handled in this state. */
   readonly observed?: string;
-  /** A user's actor reacted to its deletion with another state. It stays until it reaches a final state. */
+  /** True if a user's actor changed state on deletion. It is then kept until it reaches a final state. */
   readonly isCleaningUp?: true;
   readonly quarantine?: Quarantine;
   /** The facts of the commit whose `applied` is `id`. Only in a cluster that stores facts. */
   readonly outbox?: { readonly id: string; readonly facts: readonly CommittedFact[] };
   /** The revision at which the object last changed, if this commit left it unchanged. */
   readonly objectRevision?: number;
-  /** The version of its kind's records it is stored in; 1 when left out. */
+  /** The record version of its kind. Default: 1. */
   readonly version?: number;
 }
 
-/** Senders remembered in a record; the oldest are forgotten first. */
+/** The maximum number of fences in a record. The lowest are dropped first. */
 const REMEMBERED_SENDERS = 32;
 
 /** The fences of a record after a message from `from`, sent from revision `fence`. */
@@ -89,7 +89,7 @@ export function decodeRecord(value: Uint8Array, key: string): ActorRecord {
   return record as ActorRecord;
 }
 
-/** The value of a delete marker: what the next object of that name must know. It holds nothing of the object. */
+/** The value of a delete marker: the request history for the next object with that name. It has no object data. */
 export type Tombstone = Partial<Pick<ActorState, 'applied' | 'outcomes'>>;
 
 /** JSON in printable ASCII. */
@@ -107,7 +107,7 @@ export function decodeTombstone(value: Uint8Array): Tombstone {
   }
 }
 
-/** The machine's state as the machine knows it. */
+/** Rebuilds the machine's state from a record. */
 export function stateOf(record: ActorRecord): State {
   // On Node.js 20, a literal that starts with a spread and then adds a field is several times slower.
   return {

@@ -5,10 +5,10 @@ import type { ObjectOfPlural } from '../../../schemas/kind-types.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { type ActorRecord, decodeRecord } from './record.ts';
 
-/** Each update of a custom kind brings new readers, and those of the old definition are never asked again. */
+/** Each update of a custom kind adds new readers, and those of the old definition are never used again. */
 const MAX_SUMMARIES = 64;
 
-/** One key as the view knows it. Values are decoded when somebody looks. */
+/** One key of the view. Its value is decoded on first access. */
 export class ViewEntry<T = KubeObject> {
   readonly key: string;
   readonly revision: number;
@@ -48,7 +48,9 @@ export class ViewEntry<T = KubeObject> {
     return summary;
   }
 
-  /** Frees the decoded form, unless the view caches it. A change listener must not call it: others read it next. */
+  /**
+   * Frees the decoded form, unless the view caches it. Do not call it in a change listener: later listeners read it.
+   */
   compact(): void {
     if (!this.isCached) this.decoded = undefined;
   }
@@ -62,7 +64,7 @@ export interface Change<T = KubeObject> {
   readonly revision: number;
   /** Undefined when the key was deleted. */
   readonly now: ViewEntry<T> | undefined;
-  /** Undefined when the key was not there. */
+  /** Undefined when the key did not exist. */
   readonly before: ViewEntry<T> | undefined;
 }
 

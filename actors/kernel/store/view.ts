@@ -1,6 +1,6 @@
 // One process's read model of a bucket: the newest value of every key, fed by a single watcher. Lists, watches, the
-// table of nodes and the index of deadlines read it, so that nothing ever scans the store on a timer. It may lag behind
-// the store; whoever needs a consistent read first waits for the revision it must have seen.
+// node table and the deadline index read it, so that nothing scans the store on a timer. It can lag behind the store,
+// so a caller that needs a consistent read first waits for the required revision.
 
 import { idOfKey, type ObjectKey } from '../../../messaging/identity.ts';
 import type { Bucket, Clock, Entry, Trace, WatchOptions } from '../../../messaging/ports.ts';
@@ -58,14 +58,14 @@ export class View {
     this.backlog = new Backlog(options.backlog, options.backlogBytes ?? KERNEL_LIMITS.watchBacklogBytes);
   }
 
-  /** Starts the watcher and resolves when everything stored so far has been seen. */
+  /** Starts the watcher, and resolves when all existing entries are loaded. */
   async start(): Promise<void> {
     void this.follow();
     for (let before = 0; ; before = this.latest) {
       try {
         return await this.reach(0);
       } catch (error) {
-        // A large bucket takes its time; only one of which nothing comes is given up.
+        // A large bucket loads slowly, so fail only if there was no progress.
         if (this.latest === before) throw error;
       }
     }
@@ -93,7 +93,7 @@ export class View {
     return this.kinds.get(pluralOf(key))?.get(key) as EntryOf<Plural> | undefined;
   }
 
-  /** All keys of one kind, in the order of their keys' first appearance. */
+  /** All entries of one kind, in the order in which their keys first appeared. */
   all<Plural extends string>(plural: Plural): Iterable<EntryOf<Plural>> {
     return (this.kinds.get(plural)?.values() ?? []) as Iterable<EntryOf<Plural>>;
   }
@@ -102,12 +102,12 @@ export class View {
     return this.kinds.get(plural)?.size ?? 0;
   }
 
-  /** Announces a write of this process. If the watcher delivers exactly these bytes, they need no decoding. */
+  /** Registers a write of this process. If the watcher delivers exactly these bytes, they need no decoding. */
   expect(key: string, value: Uint8Array, record: ActorRecord): void {
     this.ownWrites.set(key, { value, record }, value.length);
   }
 
-  /** Everything, of all kinds. */
+  /** All entries of all kinds. */
   *everything(): Iterable<ViewEntry> {
     for (const entries of this.kinds.values()) yield* entries.values();
   }
@@ -131,7 +131,9 @@ export class View {
     });
   }
 
-  /** Calls for each change, of `plurals` if given, after the view has applied it. Returns the way to stop. */
+  /**
+   * Calls `listener` after each change is applied, only for `plurals` if given. Returns a function that unsubscribes.
+   */
   onChange<Plural extends string>(
     listener: (change: Change<ObjectOfPlural<Plural>>) => void,
     plurals?: readonly Plural[],
@@ -139,12 +141,12 @@ export class View {
     return this.listeners.add(listener as ChangeListener, plurals);
   }
 
-  /** Like `onChange`, but called after those listeners, when every index has taken the change in. */
+  /** Like `onChange`, but called after those listeners, when every index is up to date. */
   afterChange(listener: (change: Change) => void): void {
     this.listeners.addLast(listener);
   }
 
-  /** The same for these kinds alone, and first for each record that is there, as if it had just come. */
+  /** Like `onChange`, but first replays each existing record of these kinds as an addition. */
   onEach<Plural extends string>(
     plurals: readonly Plural[],
     listener: (change: Change<ObjectOfPlural<Plural>>) => void,
@@ -158,7 +160,9 @@ export class View {
     return this.onChange(listener, plurals);
   }
 
-  /** Calls when the view has missed changes and is about to catch up or reload. Returns the way to stop. */
+  /**
+   * Calls `listener` before the view catches up or reloads after missed changes. Returns a function that unsubscribes.
+   */
   onGap(listener: (isReload: boolean) => void): () => void {
     this.gapListeners.add(listener);
     return () => this.gapListeners.delete(listener);
@@ -196,7 +200,7 @@ export class View {
             seen?.add(event.entry.key);
             this.take(event.entry);
           } else if (event.type === 'gap') {
-            // Only this watch knows when the gap is closed.
+            // Only this watch can detect the end of the gap, so a new watch cannot resume from here.
             resumable = false;
             this.beginResync(false);
           } else {
@@ -248,7 +252,7 @@ export class View {
     if (this.whole) this.wake();
   }
 
-  /** Anybody can write into the bucket: what is no record is not there, and the operators hear of it. */
+  /** Any client can write to the bucket, so an invalid record is logged and treated as absent. */
   private read(entry: Entry): ViewEntry | undefined {
     try {
       idOfKey(entry.key);
@@ -260,7 +264,7 @@ export class View {
       const { object, actor } = seen.record;
       if (isObject(object.metadata) && isObject(actor)) return seen;
     } catch {
-      // Traced below.
+      // Logged below.
     }
     const { bucket, trace } = this.options;
     trace.log('error', 'ignoring an invalid object record', { bucket: bucket.name, key: entry.key });
@@ -276,7 +280,7 @@ export class View {
       try {
         listener(change);
       } catch (error) {
-        // One that fails keeps no news from the others.
+        // A failing listener must not keep the change from the others.
         this.options.trace.log('error', 'failed to process a change', {
           key: change.key,
           message: String(error),
@@ -290,7 +294,7 @@ export class View {
     } else this.decoded.take(key);
   }
 
-  /** After a watch that began anew: what it did not show is no longer there. */
+  /** After a reload, removes the keys that the new watch did not deliver. */
   private dropUnseen(seen: ReadonlySet<string>, revision: number): void {
     for (const entries of this.kinds.values()) {
       for (const [key, before] of entries) {

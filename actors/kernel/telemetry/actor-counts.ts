@@ -1,4 +1,4 @@
-// What the actors of one kind have done on one host.
+// Counters for the actors of one kind on one host.
 
 export class ActorCounts {
   messages = 0;

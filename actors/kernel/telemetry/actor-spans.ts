@@ -26,7 +26,7 @@ export function effectSpan({ tracer }: World, id: ActorId, effect: string, paren
   return tracer?.start(`${id.plural} effect ${effect}`, { parent: parent.traceparent, attributes });
 }
 
-/** The record with the trace of its commit, from which the dispatcher of any host continues. */
+/** Stores the commit's traceparent in the record, so that the dispatcher of any host can continue the trace. */
 export function withTrace(record: ActorRecord, span: Span | undefined): ActorRecord {
   const traceparent = span?.traceparent;
   if (record.actor.traceparent === traceparent) return record;

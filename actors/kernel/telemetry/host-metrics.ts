@@ -15,7 +15,7 @@ interface Summary {
 
 /** Records decoded in one turn of the event loop. */
 const DECODED_PER_TURN = 200;
-/** A scrape leaves the store's size out after this time, because it matters most when JetStream is in trouble. */
+/** A scrape omits the store's size after this timeout, because metrics matter most when JetStream is unhealthy. */
 const USAGE_MS = 2_000;
 
 const COUNTERS: readonly (readonly [keyof ActorCounts, string, string])[] = [
@@ -29,7 +29,7 @@ const COUNTERS: readonly (readonly [keyof ActorCounts, string, string])[] = [
 /** A view entry never changes, so only new revisions are decoded. */
 const summaries = new WeakMap<ViewEntry, Summary>();
 
-/** `hosts`: the kernels of one process, which share a name. Serves until the first of them stops. */
+/** `hosts` are the kernels of one process, which share a name. Serves until the first of them stops. */
 export function serveHostMetrics(hosts: readonly Host[]): void {
   const { world, subjects, name, stopped } = hosts[0]!;
   if (stopped.aborted) return;

@@ -2,7 +2,7 @@
 // were still queued, each would add a write and a request to the backlog, and the host might never catch up.
 import type { Clock } from '../../../messaging/ports.ts';
 
-/** With fewer commits in flight, a slow one is the store's doing and not a backlog. */
+/** With fewer commits in flight, a slow commit indicates a slow store, not a backlog. */
 const MIN_IN_FLIGHT = 32;
 /** A request and its result pass through the host's queue about this many times. */
 const ROUND_TRIPS = 4;

@@ -1,5 +1,5 @@
-// The deadlines of the actors whose shards this host holds, asleep or awake: taken from what the view shows and from
-// what is committed here, and sent to their actors as messages when they are due. What is true stands in the records.
+// Tracks the deadlines of all actors in this host's shards, whether active or not. It reads them from the view and from
+// local commits, and sends each to its actor as a message when it is due. The records are the source of truth.
 import type { AnyEventObject } from 'xstate';
 import { type ActorId, idOfKey } from '../../../messaging/identity.ts';
 import type { Clock } from '../../../messaging/ports.ts';
@@ -9,11 +9,11 @@ import type { ActorRecord } from '../store/record.ts';
 import { BacklogDelay } from './backlog-delay.ts';
 import { Timers } from './timers.ts';
 
-/** What is needed of the host. */
+/** The parts of the host that this class uses. */
 export interface DeadlinesHost {
-  /** True while the actor's shard is held, even when this host may not act for the moment. */
+  /** True while this host holds the actor's shard, even if it is self-fenced. */
   keeps(id: ActorId): boolean;
-  /** True when something new may be begun for the actor here. */
+  /** True if new work may start for the actor on this host. */
   accepts(id: ActorId): boolean;
   deliver(id: ActorId, event: AnyEventObject, answer: (answer: Answer) => void): void;
 }
@@ -33,7 +33,7 @@ export class Deadlines {
     );
   }
 
-  /** The record as it stands at `revision`; undefined when there is none. */
+  /** Indexes the deadlines of the record at `revision`; `record` is undefined if it was deleted. */
   set(key: string, record: ActorRecord | undefined, revision: number): void {
     if (record) this.timers.set(key, record.actor.deadlines, revision, record.actor.storedAt);
     else this.timers.forget(key);
@@ -47,7 +47,7 @@ export class Deadlines {
     const { host } = this;
     const id = idOfKey(key);
     if (!host.accepts(id)) {
-      // Kept but not to be acted on: this host was paused or cut off, or hands the shard over.
+      // Retry if the shard is still held: this host was paused or disconnected, or is handing it over.
       if (host.keeps(id)) this.timers.retry(key, deadline);
       else this.timers.forget(key);
       return;

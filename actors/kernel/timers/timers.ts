@@ -1,7 +1,7 @@
-// The deadlines of all actors whose shards this host holds, asleep or awake. What is true stands in the records; this
-// is an index in memory, and may be late or wrong without harm: a fired deadline is looked up again in the record, and
-// removed by the commit it causes, so it fires once whatever crashes in between. One that was set by a clock that was
-// ahead of the one here fires at once, so that its actor puts it right.
+// An in-memory index of the deadlines in this host's shards. The records are the source of truth, so the index may
+// safely be late or wrong: a fired deadline is checked against the record and removed by the commit that it causes, so
+// it fires once despite crashes. A deadline set by a clock that was ahead fires at once, so that its actor can correct
+// it.
 
 import { Heap } from '../../../messaging/heap.ts';
 import type { Clock, Timer } from '../../../messaging/ports.ts';
@@ -22,7 +22,7 @@ interface Known {
 
 const FIRST_RETRY_MS = 500;
 const MOST_RETRY_MS = 30_000;
-/** No alarm is set further ahead than this, since long timers drift and overflow. */
+/** The longest delay of the alarm, since long timers drift and overflow. */
 const LONGEST_MS = 3_600_000;
 const MIN_PRUNE_SIZE = 1_024;
 
@@ -35,10 +35,10 @@ export class Timers {
   private readonly failures = new Map<string, number>();
   private pruneAtSize = MIN_PRUNE_SIZE;
   private alarm: { at: number; timer: Timer } | undefined;
-  /** What the time of day was when the clock began to measure. */
+  /** The wall-clock time at which the monotonic clock was 0. It changes when the wall clock is set. */
   private beganAt: number;
 
-  /** `delayMs`: how long after their time deadlines fire at the moment. */
+  /** `delayMs` returns the current extra delay for all deadlines. */
   constructor(clock: Clock, fire: (key: string, id: string) => void, delayMs = () => 0) {
     this.delayMs = delayMs;
     this.clock = clock;
@@ -46,14 +46,14 @@ export class Timers {
     this.beganAt = clock.now() - clock.monotonic();
   }
 
-  /** Deadlines known, over all actors. */
+  /** The number of deadlines, over all actors. */
   get size(): number {
     let size = 0;
     for (const { deadlines } of this.known.values()) size += deadlines.size;
     return size;
   }
 
-  /** Takes over the deadlines of a record as it stands at `revision`; an older one than is known changes nothing. */
+  /** Replaces the deadlines of a record. A revision older than the indexed one is ignored. */
   set(
     key: string,
     deadlines: Readonly<Record<string, number>> | undefined,
@@ -94,7 +94,7 @@ export class Timers {
     this.failures.delete(key);
   }
 
-  /** The event of a fired deadline could not be stored: fire again, later each time. */
+  /** Fires a deadline again with backoff, because its event could not be committed. */
   retry(key: string, id: string): void {
     if (!this.known.get(key)?.deadlines.has(id)) return;
     const failures = (this.failures.get(key) ?? 0) + 1;
@@ -111,7 +111,7 @@ export class Timers {
     this.failures.clear();
   }
 
-  /** One of its deadlines is due now when the clock that set them was ahead. */
+  /** Makes one of the actor's deadlines due now if the clock that set them was ahead. */
   private heed(key: string, { deadlines, storedAt }: Known): void {
     const now = this.clock.now();
     const [id] = deadlines.keys();
@@ -120,7 +120,7 @@ export class Timers {
     this.heap.push({ at: now, key, id });
   }
 
-  /** The clock here may have been put back: then it was ahead when it set what is known. */
+  /** Detects that the local clock was set back, and then checks all indexed deadlines for skew. */
   private heedClock(): void {
     const beganAt = this.clock.now() - this.clock.monotonic();
     const isPutBack = isAhead(this.beganAt, beganAt);

@@ -28,7 +28,7 @@ const LONGEST_MANAGER = 128;
 /** The manager of `kubectl apply --server-side`, which takes over from client-side apply without a conflict. */
 const KUBECTL = 'kubectl';
 
-/** Errors: `INVALID` for no name, or one that is too long. */
+/** Errors: `INVALID` if the name is empty or too long. */
 export function checkManager(manager: unknown): void {
   if (typeof manager === 'string' && manager !== '' && manager.length <= LONGEST_MANAGER) return;
   const why =
@@ -39,7 +39,7 @@ export function checkManager(manager: unknown): void {
   throw new TroupeError('INVALID', `PatchOptions.meta.k8s.io "" is invalid: fieldManager: ${kind}: ${why}`);
 }
 
-/** Errors: `CONFLICT`, naming who has set the fields; `BAD_REQUEST`. */
+/** Errors: `CONFLICT`, which names the managers of the conflicting fields; `BAD_REQUEST`. */
 export function applyAsOwner(
   current: KubeObject | undefined,
   document: KubeObject,
@@ -106,14 +106,14 @@ function clientSidePaths(current: KubeObject, scope: Scope): Set<string> {
   const { kind } = scope;
   const last = decodeObject(lastApplied(current), { strict: false, kind });
   if (last._tag === 'Left') return new Set();
-  // The annotation that Troupe writes has no values of a Secret.
+  // Troupe's last-applied annotation omits the values of a Secret.
   const fieldsIn = (object: KubeObject) => ownableFields(kind.redact?.(object) ?? object, scope);
   const live = fieldsIn(current);
   const same = [...fieldsIn(last.right.object)].filter(([path, value]) => sameJson(live.get(path), value));
   return new Set(same.map(([path]) => path));
 }
 
-/** All these paths, and every path that leads to one of them. */
+/** The given paths and all their ancestors. */
 function withPathsAbove(sets: readonly ReadonlySet<string>[]): Set<string> {
   const all = new Set<string>();
   for (const path of sets.flatMap((set) => [...set])) {

@@ -1,4 +1,4 @@
-// Which fields a manager can own, and which of them a write changes.
+// Computes the fields that a manager can own, and the fields that a write changes.
 import type { Kind } from '../../../../schemas/kinds.ts';
 import { type KubeObject, LAST_APPLIED } from '../../../../schemas/object.ts';
 import { descriptionOf } from '../../../../schemas/patch/strategy.ts';
@@ -18,7 +18,7 @@ export interface Writer extends Scope {
 }
 
 export interface Change {
-  /** Fields that are new or have another value. */
+  /** Fields that are new or have a different value. */
   readonly set: Fields;
   readonly gone: ReadonlySet<string>;
   readonly isNone: boolean;
@@ -43,7 +43,7 @@ export function ownable(object: KubeObject, { kind, subresource }: Scope): Recor
   return part;
 }
 
-/** Includes every field that holds other fields. */
+/** Also includes the fields that only contain other fields. */
 export function ownableFields(object: KubeObject, scope: Scope): Fields {
   return fieldsOf(ownable(object, scope), descriptionOf(scope.kind), true);
 }

@@ -1,5 +1,5 @@
-// `metadata.managedFields`: who set which fields. Kubernetes' form `FieldsV1` is a tree of their names, in which `.`
-// says that a field with parts of its own is also set itself.
+// Reads and writes `metadata.managedFields`, which records the manager of each field. Kubernetes' `FieldsV1` format is
+// a tree of field names, in which `.` marks a field that has children and is itself owned.
 import type { Untyped } from '../../../../schemas/any.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
@@ -8,12 +8,12 @@ import { BETWEEN, type Tree } from './parts.ts';
 
 export interface Owner {
   readonly manager: string;
-  /** `Apply` says what it wants as a whole, and what it no longer says goes; `Update` has only changed it. */
+  /** `Apply` declares the full intent, so omitted fields are removed. `Update` only records changed fields. */
   readonly operation: 'Apply' | 'Update';
   readonly apiVersion: string;
   readonly subresource?: string;
   readonly time?: string;
-  /** Paths, as `Fields` has them. */
+  /** Field paths, in the format of the keys of `FieldMap`. */
   readonly paths: ReadonlySet<string>;
 }
 
@@ -33,7 +33,7 @@ export function ownersOf({ metadata, apiVersion }: KubeObject): Owner[] {
   });
 }
 
-/** Leaves out the managers that own nothing. */
+/** Omits managers that own no fields. */
 export function entriesOf(owners: readonly Owner[]): ManagedFields {
   const entries = owners
     .filter(({ paths }) => paths.size > 0)
@@ -88,7 +88,7 @@ function treeOf(paths: ReadonlySet<string>): Tree {
   return root;
 }
 
-/** `.spec.containers[name="web"].image`: a path as people read it. */
+/** Formats a path for messages, such as `.spec.containers[name="web"].image`. */
 export function pathText(path: string): string {
   return path
     .split(BETWEEN)

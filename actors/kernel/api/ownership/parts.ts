@@ -1,18 +1,18 @@
-// Objects as server-side apply sees them: what has parts of its own, each under a name that stays the same while the
-// parts around it change. An item of a list is known by its keys, not by its place. What is atomic has no parts.
+// The structure of objects for server-side apply. A value is split into parts with stable names: a list item is
+// identified by its keys, not by its index. An atomic value has no parts.
 import type { Description } from '../../../../schemas/meta.ts';
 import { isPlainObject } from '../../../../schemas/shape.ts';
 
-/** One part: `f:image` of an object, `k:{"name":"web"}` or `v:"x"` of a list, as `fieldsV1` names them. */
+/** A child of a value, named as in `fieldsV1`: `f:image` in an object, `k:{"name":"web"}` or `v:"x"` in a list. */
 interface Part {
   readonly name: string;
   readonly value: unknown;
   readonly about: Description | undefined;
-  /** Whoever sets something in it also sets that it is there: an item of a list, a key of a map. */
+  /** True for list items and map entries: a manager that sets a field inside one also owns the item itself. */
   readonly isOwn: boolean;
 }
 
-/** Path of names → value. What is there and has parts of its own has the value `PRESENT`. */
+/** Maps each path to its value. A field that has children has the value `PRESENT`. */
 export type Fields = ReadonlyMap<string, unknown>;
 
 export const PRESENT = Symbol('present');
@@ -20,7 +20,7 @@ export const PRESENT = Symbol('present');
 /** `FieldsV1`: a tree of names. `.` marks a field that has parts and is itself owned. */
 export type Tree = { [name: string]: Tree };
 
-/** Stands between the names of a path. No name of a field has it. */
+/** Separates the names in a path. No field name contains it. */
 export const BETWEEN = '\0';
 
 /** `withParents` adds the fields that only hold other fields. */
@@ -55,7 +55,7 @@ export function createdTree(value: unknown, about: Description | undefined): Tre
   return walk(partsOf(value, about) ?? [], false);
 }
 
-/** The live value with what is applied. */
+/** Merges the applied value into the live value. */
 export function merged(live: unknown, applied: unknown, about: Description | undefined): unknown {
   const [old, given] = [partsOf(live, about), partsOf(applied, about)];
   if (!old || !given || Array.isArray(live) !== Array.isArray(applied)) return applied;
@@ -67,7 +67,7 @@ export function merged(live: unknown, applied: unknown, about: Description | und
   return joined(live, together(old, parts));
 }
 
-/** What is given in its order, and between it what only was there, about where it stood: exactly as Kubernetes does. */
+/** Orders parts as Kubernetes does: applied parts in their own order, and live-only parts near their old position. */
 function together(old: readonly Part[], given: readonly Part[]): Part[] {
   const oldNames = new Set(old.map(({ name }) => name));
   const names = new Set(given.map(({ name }) => name));
@@ -98,8 +98,8 @@ function together(old: readonly Part[], given: readonly Part[]): Part[] {
 }
 
 /**
- * The value without the released paths. A released list, map or `metadata` keeps what Troupe added, and goes only when
- * it is empty. Any other struct goes with its defaults, unless `keepsStructs` is set.
+ * Removes the released paths from a value. A released list, map or `metadata` keeps the entries that Troupe added, and
+ * is removed only when it is empty. Any other struct is removed with its defaults, unless `keepsStructs` is set.
  */
 export function without(
   value: unknown,
@@ -129,7 +129,7 @@ function joined(like: unknown, parts: readonly Part[]): unknown {
   return Object.fromEntries(parts.map(({ name, value }) => [name.slice('f:'.length), value]));
 }
 
-/** Undefined for what is set as a whole. */
+/** Undefined for an atomic value. */
 function partsOf(value: unknown, about: Description | undefined): Part[] | undefined {
   if (Array.isArray(value)) return itemsOf(value, about);
   if (!isPlainObject(value) || about?.mapType === 'atomic') return undefined;
