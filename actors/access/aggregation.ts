@@ -1,4 +1,4 @@
-// The rules of an aggregated ClusterRole.
+// Computes the rules of an aggregated ClusterRole.
 
 import type { PolicyRule, Role } from '../../schemas/access/rbac.ts';
 import { orThrow } from '../../schemas/or-throw.ts';

@@ -1,5 +1,5 @@
-// The RBAC authorizer of both APIs. Bindings are indexed by namespace and subject from the first use on, so a decision
-// reads only the user's own bindings. An administrator's request reads nothing.
+// The RBAC authorizer of both APIs. Bindings are indexed by namespace and subject on first use, so a decision reads
+// only the user's own bindings. Requests of administrators skip the lookup.
 import { keyOf } from '../../messaging/identity.ts';
 import { type Attributes, denial } from '../../schemas/access/attributes.ts';
 import type { PolicyRule, Role, RoleBinding, RoleRef } from '../../schemas/access/rbac.ts';
@@ -12,9 +12,9 @@ import { allows } from './rules.ts';
 
 export type PolicyHost = Pick<VerbHost, 'view'>;
 
-/** A role that a binding gives to a user. */
+/** A role that a binding grants to a user. */
 export interface Grant {
-  /** `RoleBinding "x/default" of Role "y"`. */
+  /** Names the binding and the role, such as `RoleBinding "x/default" of Role "y"`. */
   readonly source: string;
   readonly roleRef: RoleRef;
   /** Undefined if the role does not exist. */
@@ -55,7 +55,7 @@ export function rulesOfRole(
   return role && rulesIn(role);
 }
 
-/** The user's roles in the whole cluster, and then those in `namespace`. */
+/** Yields the user's cluster-wide roles, then the user's roles in `namespace`. */
 export function* grantsOf(view: View, { username, groups }: UserInfo, namespace = ''): Generator<Grant> {
   for (const scope of new Set(['', namespace])) {
     const index = scope === '' ? clusterBindings : bindings;
@@ -78,7 +78,7 @@ export function grantFor(view: View, user: UserInfo, attributes: Attributes): Gr
   return undefined;
 }
 
-/** Waits until the view has everything that is stored now. */
+/** Waits until the view has caught up with the store. */
 export function catchUp({ view }: PolicyHost): Promise<void> {
   return view.freshness.confirm();
 }

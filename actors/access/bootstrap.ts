@@ -1,5 +1,5 @@
 // Stores the default roles when a host first needs them: for an API request about an RBAC kind, or to authorize a
-// limited user. A cluster that only administrators use never pays for them.
+// limited user. A cluster that only administrators use never creates them.
 import { keyOf } from '../../messaging/identity.ts';
 import type { Role, RoleBinding } from '../../schemas/access/rbac.ts';
 import { hasCode } from '../../schemas/errors.ts';
@@ -15,7 +15,7 @@ type Policy = Role & Pick<RoleBinding, 'subjects'>;
 
 const started = new WeakMap<VerbHost, Promise<void>>();
 
-/** Runs once in a host's life, and again after a failure. */
+/** Runs once per host, and again after a failure. */
 export function ensureDefaultRoles(host: VerbHost): Promise<void> {
   let done = started.get(host);
   if (!done) {

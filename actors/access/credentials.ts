@@ -21,7 +21,7 @@ export interface Credential {
   readonly tokenHash?: string;
   /** The user key of a NATS credential. */
   readonly publicKey?: string;
-  /** The role that was bound with it. Without a namespace, it applies in the whole cluster. */
+  /** The role that was bound when the credential was issued. Without a namespace, it applies cluster-wide. */
   readonly role?: { readonly kind: string; readonly name: string; readonly namespace?: string };
   readonly isRevoked?: true;
 }
@@ -48,7 +48,7 @@ export function credentialIn({ object }: ActorRecord): Credential {
   return object.spec as unknown as Credential;
 }
 
-/** A group with this credential as its only member, so that a role can end with the credential. */
+/** A group with this credential as its only member, so that a role binding lasts only as long as the credential. */
 export function credentialGroup(id: string): string {
   return `troupe:credential:${id}`;
 }
@@ -72,7 +72,7 @@ export async function userOfToken(host: VerbHost, token: string): Promise<UserIn
   return activeUser(host, credential);
 }
 
-/** For an ID that the NATS server has authenticated. Errors: `UNAUTHORIZED`. */
+/** Returns the user of a credential ID that the NATS server has authenticated. Errors: `UNAUTHORIZED`. */
 export async function userOfCredential(host: VerbHost, id: string): Promise<UserInfo> {
   const credential = await find(host, id);
   if (!credential) throw new TroupeError('UNAUTHORIZED', `credential "${id}" does not exist`);

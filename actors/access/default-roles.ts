@@ -1,4 +1,4 @@
-// The default roles and bindings. They grant what Kubernetes' do, for the kinds that Troupe serves.
+// The default roles and bindings. They grant the same permissions as in Kubernetes, for the kinds that Troupe serves.
 import {
   type PolicyRule,
   RBAC_API_VERSION,
@@ -9,7 +9,7 @@ import {
 import { ADMINISTRATORS, AUTHENTICATED } from '../../schemas/access/user.ts';
 import { FULL_AUTHORITY } from './rules.ts';
 
-/** With the value `false`, hosts leave a changed default alone. */
+/** If this annotation is `false`, hosts do not repair a modified default role or binding. */
 export const AUTOUPDATE = 'rbac.authorization.kubernetes.io/autoupdate';
 
 const READ = 'get list watch';
@@ -68,14 +68,14 @@ function aggregated(name: string, into?: string): Role {
   };
 }
 
-/** A ClusterRole with the binding that gives it to a group. */
+/** A ClusterRole and the binding that grants it to a group. */
 function bound(name: string, group: string, granted: PolicyRule[]): [Role, RoleBinding] {
   const roleRef = { apiGroup: RBAC_GROUP, kind: 'ClusterRole', name };
   const subjects = [{ apiGroup: RBAC_GROUP, kind: 'Group', name: group }];
   return [role(name, granted), { ...head('ClusterRoleBinding', name), roleRef, subjects }];
 }
 
-/** In stages: an aggregated role comes after the roles that it selects. */
+/** Returns the defaults in stages: an aggregated role comes after the roles that it selects. */
 export function defaultRoles(): (Role | RoleBinding)[][] {
   const withStatus = rules(READ, WORKLOADS).map((rule) => ({
     ...rule,

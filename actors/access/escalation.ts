@@ -1,4 +1,4 @@
-// The checks that need the result of a write. They run as admission plugins, so they cover every write verb.
+// RBAC checks that depend on the result of a write. They run as admission plugins, so they cover every write verb.
 import type { Attributes } from '../../schemas/access/attributes.ts';
 import {
   type PolicyRule,
@@ -17,7 +17,9 @@ import type { View } from '../kernel/store/view.ts';
 import { authorize, catchUp, grantFor, grantsOf, rulesOfRole } from './authorizer.ts';
 import { FULL_AUTHORITY, permissionCount, uncovered } from './rules.ts';
 
-/** A rule is the product of its lists, so a small role could otherwise occupy the host for hours. */
+/**
+ * A rule expands to the cross product of its lists, so without a limit a small role could occupy the host for hours.
+ */
 const MAX_PERMISSIONS = 50_000;
 const MAX_COMPARISONS = 20_000_000;
 const MAX_LISTED = 200;

@@ -31,7 +31,10 @@ const VERBS: Readonly<Record<string, readonly [verb: string, subresource?: strin
   ask: ['create', 'send'],
 };
 
-/** The user needs all of the result. Errors: `FORBIDDEN` for a verb that only administrators may use. */
+/**
+ * Returns the permissions that the user needs, all of them. Errors: `FORBIDDEN` for a verb that only administrators may
+ * use.
+ */
 export function permissionsFor(
   kind: Kind,
   address: Omit<ApiAddress, 'plural'>,

@@ -1,4 +1,4 @@
-// Whether this host can serve a consistent read, for the `/readyz` of a gateway.
+// Checks whether this host can serve a consistent read, for a gateway's `/readyz`.
 import { READINESS_MS, type Readiness } from '../../messaging/access.ts';
 import type { VerbHost } from '../kernel/registry/definition.ts';
 import { succeedsWithin } from '../kernel/store/freshness.ts';

@@ -1,4 +1,4 @@
-// The actors of roles and bindings. Only an aggregated ClusterRole acts: it keeps its rules up to date.
+// The actors of roles and bindings. All are passive except aggregated ClusterRoles, which keep their rules up to date.
 import { idOfKey } from '../../messaging/identity.ts';
 import {
   clusterRoleBindingKind,
@@ -41,7 +41,7 @@ const ClusterRole = defineKind({
   },
 });
 
-/** Hosts of users' kinds need this definition too, for its plugins. */
+/** Hosts that run user-defined kinds also need this definition, for its admission plugins. */
 export const RoleBinding = defineKind({
   ...shared,
   schema: roleBindingKind,

@@ -1,4 +1,4 @@
-// What RBAC rules allow, and whether one set of rules covers another. Pure.
+// Pure functions that decide whether an RBAC rule allows an action, and whether one set of rules covers another.
 import type { Attributes } from '../../schemas/access/attributes.ts';
 import type { PolicyRule } from '../../schemas/access/rbac.ts';
 
@@ -27,7 +27,7 @@ export function allows(rule: PolicyRule, attributes: Attributes): boolean {
   return has(rule.resources, `${resource}/${subresource}`) || has(rule.resources, `*/${subresource}`);
 }
 
-/** The single permissions that a rule consists of. A wildcard stays a value, which only a wildcard allows. */
+/** Expands a rule into individual permissions. A wildcard is kept as a value, which only another wildcard allows. */
 export function* permissionsIn(rule: PolicyRule): Generator<Attributes> {
   const { verbs = [], apiGroups = [], resources = [], resourceNames, nonResourceURLs = [] } = rule;
   for (const path of nonResourceURLs) for (const verb of verbs) yield { verb, path };

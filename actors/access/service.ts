@@ -20,7 +20,7 @@ import { review } from './reviews.ts';
 import { relayStream } from './stream-relay.ts';
 import { authorizedRequest } from './user-requests.ts';
 
-/** Counted for each pending request in addition to its body, which also bounds their number. */
+/** Added to the body size of each pending request, so that the byte limit also bounds the number of requests. */
 const OVERHEAD_BYTES = 4_096;
 
 export class AccessService {
@@ -99,7 +99,10 @@ export class AccessService {
     }
   }
 
-  /** Bounds the pending work. A host that may have missed a revocation, also for lack of a quorum, decides nothing. */
+  /**
+   * Limits the pending work. Rejects the request if the host may have missed a revocation, which includes a lost
+   * quorum.
+   */
   private async admitted<T>({ data }: Message, work: () => Promise<T>): Promise<T> {
     const { isHeard, view, name, limits } = this.host;
     if (!isHeard || !view.isWhole)

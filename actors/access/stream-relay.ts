@@ -13,8 +13,8 @@ import { TroupeError } from '../../schemas/errors.ts';
 type Frame = Pick<Message, 'data' | 'headers'>;
 
 /**
- * Sends `request`, and resolves when either side ends the stream. Rejects with an error to tell the user, also when
- * `check` no longer authorizes the stream.
+ * Sends `request`, and resolves when either side ends the stream. Rejects with the error to report to the user,
+ * including when `check` no longer authorizes the stream.
  */
 export async function relayStream(
   { bus, clock }: World,

@@ -40,14 +40,14 @@ export async function authorizedRequest(
     if (!kind) throw unknownKind(plural);
     const permissions = permissionsFor(kind, address, apiOptionsOf(verb, message), message.data);
     for (const permission of permissions) await authorize(host, user, permission);
-    // Encoded, because a name in a field selector is the user's text.
+    // URI-encoded, because a name in a field selector is arbitrary user input.
     if (verb === 'watch')
       headers[HEADER.recheck] = encodeURIComponent(
         JSON.stringify({ credential, attributes: permissions[0] }),
       );
   }
   for (const name of PASSED_HEADERS) if (message.headers[name]) headers[name] = message.headers[name];
-  // A repeated ID is answered with the stored object, so a user must not be able to repeat another's.
+  // A duplicate request ID returns the stored object, so a user must not be able to reuse another user's ID.
   if (message.headers[HEADER.id]) headers[HEADER.id] = `${credential}/${message.headers[HEADER.id]}`;
   return { subject: host.subjects.api(verb, address), data: message.data, headers };
 }

@@ -1,6 +1,6 @@
-// Which pods are bound to which node, and what they refer to: Kubernetes calls it the graph of its Node authorizer.
-// Kept up to date by the view, never listed. It may be a little behind; whoever refuses because of it lets it catch
-// up first.
+// An index of the pods bound to each node and the objects that they reference, like the graph of Kubernetes' Node
+// authorizer. It is updated incrementally from the view and can lag, so callers let the view catch up before they
+// refuse a request.
 
 import { idOfKey } from '../../../messaging/identity.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
@@ -17,7 +17,7 @@ interface Bound {
 
 export class BoundPods {
   private readonly pods = new Map<string, Bound>();
-  /** Pods of a node that refer to an object, by node and then by the object's key. */
+  /** The number of pods that reference an object, by node and then by object key. */
   private readonly counts = new Map<string, Map<string, number>>();
 
   constructor(view: View) {
@@ -28,17 +28,17 @@ export class BoundPods {
     view.onChange(({ key, now }) => this.set(key, now?.record.object), ['pods']);
   }
 
-  /** True when the pod with this key is bound to the node. */
+  /** True if the pod with this key is bound to the node. */
   isBound(node: string, podKey: string): boolean {
     return this.pods.get(podKey)?.node === node;
   }
 
-  /** True when a pod bound to the node refers to the object with this key. */
+  /** True if a pod bound to the node references the object with this key. */
   isReferred(node: string, key: string): boolean {
     return (this.counts.get(node)?.get(key) ?? 0) > 0;
   }
 
-  /** True when this very pod is bound to the node and refers to the object with this key. */
+  /** True if the pod with this key and UID is bound to the node and references the object. */
   refers(node: string, pod: { readonly key: string; readonly uid: string }, key: string): boolean {
     const bound = this.pods.get(pod.key);
     return bound?.node === node && bound.uid === pod.uid && bound.keys.includes(key);

@@ -1,6 +1,6 @@
-// What a node may change of its own object, as Kubernetes' NodeRestriction has it: its labels but those that say what
-// may run on it, its taints at its creation and not afterwards, the range of its pods never. Judged by what would come
-// of it, since what is removed is named nowhere. Pure.
+// Restricts what a node may change on its own Node object, like Kubernetes' NodeRestriction: labels except the
+// restricted ones, taints only at creation, and never the pod CIDR. The resulting object is checked, because a request
+// can remove fields without naming them. Pure.
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { NodeSpec } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -10,7 +10,7 @@ import { isTooDeep } from '../../../schemas/validate.ts';
 import { applyDocument } from '../../kernel/api/merge.ts';
 import { forbidden } from './words.ts';
 
-/** Labels in Kubernetes' own domains that kubelets set. */
+/** Labels in the Kubernetes domains that a kubelet may set. */
 const KUBELETS: ReadonlySet<string> = new Set([
   'kubernetes.io/hostname',
   'kubernetes.io/arch',
@@ -26,20 +26,20 @@ const KUBELETS: ReadonlySet<string> = new Set([
 const KUBERNETES_DOMAIN = /(^|\.)(kubernetes|k8s)\.io$/;
 const KUBELET_DOMAIN = /(^|\.)(kubelet|node)\.kubernetes\.io$/;
 
-/** What a node writes of itself: everything at its creation, a patch or a document of `apply` afterwards. */
+/** A node's write to its own object: the full object at creation, and later a patch or an `apply` document. */
 export interface Written {
   readonly verb: string;
   readonly body: unknown;
 }
 
-/** Throws FORBIDDEN when what comes of it would be changed by more than that. */
+/** Throws FORBIDDEN if the write would change a restricted field. */
 export function checkOwnNode(
   node: string,
   id: ActorId,
   written: Written,
   before: KubeObject | undefined,
 ): void {
-  // What is too deep is refused to everybody, and must not be merged.
+  // The API rejects a body that is nested too deeply, and merging it here would be unsafe.
   if (isTooDeep(written.body)) return;
   const after = outcomeOf(written, before);
   const [had, has] = [before?.metadata?.labels ?? {}, (after.metadata?.labels ?? {}) as Labels];
@@ -52,7 +52,7 @@ export function checkOwnNode(
   const [was, is] = [before?.spec, after.spec] as (NodeSpec | undefined)[];
   if (!sameJson(was?.podCIDR ?? '', is?.podCIDR ?? '') || !sameJson(was?.podCIDRs ?? [], is?.podCIDRs ?? []))
     throw forbidden(id, `node "${node}" is not allowed to modify podCIDR`);
-  // Whose owners are gone is deleted, and a node that makes itself anew may choose its taints.
+  // A dangling owner would get the Node deleted, and the node could then recreate itself with different taints.
   if (!sameJson(before?.metadata.ownerReferences ?? [], after.metadata?.ownerReferences ?? []))
     throw forbidden(id, `node "${node}" is not allowed to modify ownerReferences`);
   if (!before) return;
@@ -68,7 +68,7 @@ function outcomeOf({ verb, body }: Written, before: KubeObject | undefined): Par
   return (mergePatch(before, body) ?? {}) as Partial<KubeObject>;
 }
 
-/** Whether a node may set it on itself. */
+/** Whether a node may set this label on itself. */
 export function mayLabel(key: string): boolean {
   const domain = key.includes('/') ? key.slice(0, key.indexOf('/')) : '';
   if (/(^|\.)node-restriction\.kubernetes\.io$/.test(domain)) return false;

@@ -1,5 +1,4 @@
-// The ConfigMaps, Secrets and claims that a pod refers to: what its node may read for its sake. Pure; reads the pod's
-// spec as it is stored, wherever Kubernetes lets a pod name one.
+// Lists the ConfigMaps, Secrets and claims that a pod's spec references, which its node may therefore read. Pure.
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
@@ -7,7 +6,7 @@ import { claimNameOf } from '../../../schemas/pod/volume-claims.ts';
 
 type Plural = 'configmaps' | 'secrets' | 'persistentvolumeclaims';
 
-/** Their keys, each once. */
+/** The keys of the referenced objects. */
 export function referencedKeys(pod: KubeObject): ReadonlySet<string> {
   const keys = new Set<string>();
   const namespace = pod.metadata.namespace ?? 'default';

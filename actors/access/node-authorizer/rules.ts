@@ -1,7 +1,6 @@
-// What a node may: read and change its own Node, read the pods bound to it, the ConfigMaps, Secrets and volumes that
-// those refer to, and all Services with their endpoints; report those pods, tell Events of its own. Kubernetes' Node
-// authorizer and NodeRestriction, over the bus. A node that somebody has taken over can so do no more harm than to
-// its own pods.
+// Authorizes a node's requests on the bus, like Kubernetes' Node authorizer and NodeRestriction. A node may update its
+// own Node, report its pods and record its own Events. It may read Nodes, Services and EndpointSlices, its pods, and
+// the ConfigMaps, Secrets and volumes that they reference. A compromised node can therefore only harm its own pods.
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import type { Bucket } from '../../../messaging/ports.ts';
@@ -18,29 +17,32 @@ import { checkOwnNode } from './own-node.ts';
 import { checkToken } from './tokens.ts';
 import { cannot, forbidden, unrelated } from './words.ts';
 
-/** What an agent tells actors, by their plural; everything else is theirs and their hosts' to say. */
+/** The events that an agent may send to actors, by plural. All others are reserved for hosts. */
 export const TOLD_BY_NODES: Readonly<Record<string, readonly string[]>> = {
   pods: ['node.reported'],
   nodes: ['node.described', 'node.claim'],
   persistentvolumes: ['volume.attach', 'volume.detach'],
 };
 
-/** News that only the node of a pod has. */
+/** The pod facts that a node may publish. */
 export const ANNOUNCED_BY_NODES: readonly string[] = ['pulling'];
 
 const READS: ReadonlySet<string> = new Set(['get', 'list', 'watch']);
 const NODE_WRITES: ReadonlySet<string> = new Set(['create', 'apply', 'patch']);
 
-/** The rules over what a host sees. */
+/** Creates the rules, evaluated against a host's view. */
 export function nodeRules({ view, bucket }: { view: View; bucket: Bucket }): NodeRules {
   const bound = new BoundPods(view);
-  /** Looks again when the view has caught up: what is refused for its lag would be refused wrongly. */
+  /** If the check fails, repeats it after the view has caught up, so that lag does not cause a refusal. */
   const holds = async (isTrue: () => boolean) => {
     if (isTrue()) return true;
     await view.reach(await bucket.lastRevision());
     return isTrue();
   };
-  /** Who could name any pod would take a volume that nobody uses yet, or that of another node, and never let it go. */
+  /**
+   * The pod must be bound to the node and use the volume. Otherwise a node could attach any volume and never release
+   * it.
+   */
   const checkAttach = async (node: string, id: ActorId, event: object) => {
     const { pod } = decodeOrThrow(VolumeAttach, event, 'an event for a PersistentVolume');
     const named = { key: keyOf({ plural: 'pods', ...pod }), uid: pod.uid };
@@ -49,7 +51,7 @@ export function nodeRules({ view, bucket }: { view: View; bucket: Bucket }): Nod
   };
   return {
     async mayAsk(node, asked) {
-      // What says of itself no epoch may ask, but not tell: a machine that has just come, or a part of it.
+      // A machine that has no epoch yet may use the API, but may not send events to actors.
       if (asked.epoch !== undefined) checkHolds(view, node, asked.epoch);
       switch (asked.plural) {
         case 'nodes':
@@ -76,7 +78,7 @@ export function nodeRules({ view, bucket }: { view: View; bucket: Bucket }): Nod
           return checkToken(node, asked, view, holds);
         case 'services':
         case 'endpointslices':
-          // They hold no values, and every node leads packets by all of them.
+          // These contain no secrets, and every node's Service proxy needs all of them.
           return checkRead(node, asked);
         case 'events':
           return checkEvent(node, asked);
@@ -107,14 +109,14 @@ function checkRead(node: string, asked: Asked): void {
   if (!READS.has(asked.verb)) throw cannot(node, asked.verb, asked);
 }
 
-/** The claim that has a volume. */
+/** The key of the claim that a volume is bound to. */
 function claimKeyOf(view: View, volume: ActorId): string {
   const spec = view.get(keyOf(volume))?.record.object.spec as { claimRef?: Partial<ActorId> } | undefined;
   const { namespace = '', name = '' } = spec?.claimRef ?? {};
   return keyOf({ plural: 'persistentvolumeclaims', namespace, name });
 }
 
-/** True when the volume of one of these claims refers to the Secret for its driver. */
+/** True if the volume of one of these claims references the Secret for its CSI driver. */
 function isForDriver(view: View, claims: readonly string[], { namespace, name }: ActorId): boolean {
   return claims.some((key) => {
     const { volumeName = '' } = (view.get(key)?.record.object.spec ?? {}) as ClaimSpec;
@@ -125,7 +127,7 @@ function isForDriver(view: View, claims: readonly string[], { namespace, name }:
   });
 }
 
-/** Of two machines of one name, only the one that was granted it last is listened to. */
+/** Of two machines with the same node name, only the one with the latest epoch is accepted. */
 function checkHolds(view: View, node: string, epoch = 0): void {
   const newest = epochOf(view, node);
   if (newest === undefined || epoch >= newest) return;
@@ -133,7 +135,7 @@ function checkHolds(view: View, node: string, epoch = 0): void {
   throw new TroupeError('NAME_TAKEN', message);
 }
 
-/** Nodes may see each other, since they have routes to each other; each writes its own object alone. */
+/** A node may read all Nodes, since it needs routes to them, but may only write its own. */
 async function checkNode(
   node: string,
   asked: Asked,
@@ -171,7 +173,9 @@ async function checkReferred(node: string, asked: Asked, isReferred: () => Promi
   if (!(await isReferred())) throw cannot(node, verb, asked, unrelated(node));
 }
 
-/** An Event names who tells it; whose the stored one is, is looked at where it is written. */
+/**
+ * A node may only record Events with itself as the source. The source of a stored Event is checked when it is written.
+ */
 function checkEvent(node: string, asked: Asked): void {
   const { verb, body } = asked;
   if (verb === 'get') return;

@@ -1,4 +1,4 @@
-// Which ServiceAccount tokens a node may request: those that a volume of one of its own pods asks for.
+// Authorizes a node's token requests: it may only request the ServiceAccount tokens that its own pods' volumes project.
 import { keyOf } from '../../../messaging/identity.ts';
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { Asked } from '../../kernel/api/node-rules.ts';

@@ -1,4 +1,5 @@
-// How a node is refused, in the words of Kubernetes' Node authorizer and of its NodeRestriction admission.
+// Errors for a node's forbidden requests, with the messages of Kubernetes' Node authorizer and NodeRestriction
+// admission.
 import type { ActorId } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 

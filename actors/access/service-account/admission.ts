@@ -68,7 +68,10 @@ function mountToken(request: AdmissionRequest<Pod>, volumeName: string): void {
   if (mounts.length > 0) addAutomount(spec, { volume, mounts });
 }
 
-/** The runtime could not create the token's mount point there, and the container would not start. */
+/**
+ * Whether the mount is a read-only parent of the token path. The runtime could not create the token's mount point
+ * there, and the container would not start.
+ */
 function isReadOnlyParent({ name, mountPath, readOnly }: VolumeMount, spec: PodSpec): boolean {
   if (!resolved(TOKEN_PATH).startsWith(`${resolved(mountPath)}/`)) return false;
   const { secret, configMap, projected, downwardAPI } = spec.volumes?.find((one) => one.name === name) ?? {};

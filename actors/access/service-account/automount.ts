@@ -1,4 +1,4 @@
-// The projected volume that gives a pod its API token, the certificate authority and its namespace. Pure.
+// Pure helpers for the projected volume that gives a pod its API token, the CA certificate and its namespace.
 import { hashOf } from '../../../messaging/identity.ts';
 import type { VolumeMount } from '../../../schemas/pod/container.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
@@ -9,7 +9,7 @@ import { DEFAULT_ACCOUNT, ROOT_CA } from '../../../schemas/service-account.ts';
 export const AUTOMOUNT_SECONDS = 3_607;
 export const TOKEN_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 const PREFIX = 'kube-api-access-';
-/** The volume of a pod that was created before its account, which may yet turn automounting off. */
+/** The volume name for a pod that was created before its account, which may still disable automounting. */
 export const PROVISIONAL_VOLUME = `${PREFIX}early`;
 const CONTAINER_LISTS = ['initContainers', 'containers', 'ephemeralContainers'] as const;
 
@@ -62,7 +62,7 @@ export function splitAutomount(whole: PodSpec): { spec: PodSpec; automount: Auto
   return { spec, automount: { volume, mounts } };
 }
 
-/** Adds what the spec lacks of the volume and its mounts, in place. */
+/** Adds the volume and its mounts to the spec where they are missing. Modifies the spec. */
 export function addAutomount(spec: PodSpec, { volume, mounts }: Automount): void {
   if (!spec.volumes?.some(({ name }) => name === volume.name))
     spec.volumes = [...(spec.volumes ?? []), volume];

@@ -1,4 +1,5 @@
-// What every namespace keeps in existence: the `default` ServiceAccount and the ConfigMap `kube-root-ca.crt`.
+// The objects that every namespace creates and restores: the `default` ServiceAccount and the ConfigMap
+// `kube-root-ca.crt`.
 import { keyOf } from '../../../messaging/identity.ts';
 import { configMapKind } from '../../../schemas/config-map.ts';
 import type { KubeObject } from '../../../schemas/object.ts';

@@ -6,7 +6,7 @@ import type { View } from '../../kernel/store/view.ts';
 export const ROOT_CA_RECORD = { plural: 'authorities', namespace: '', name: 'api' };
 const KEY = keyOf(ROOT_CA_RECORD);
 
-/** PEM. */
+/** Returns the CA certificate in PEM format. */
 export function rootCaOf(view: View): string | undefined {
   return view.get(KEY)?.record.object.spec?.certificate as string | undefined;
 }

@@ -1,5 +1,5 @@
-// The key that signs ServiceAccount tokens. The first token creates it. It is a record of no served kind, so only
-// hosts and administrators, who can read the bucket, can read it.
+// The key that signs ServiceAccount tokens, created with the first token. No API serves its record, so only hosts and
+// administrators, which have access to the bucket, can read it.
 import type { JWK, KeyLike } from 'jose';
 import { keyOf } from '../../../messaging/identity.ts';
 import { hasCode } from '../../../schemas/errors.ts';

@@ -19,7 +19,10 @@ import { type Binding, currentObject, ISSUER, named, signToken } from './tokens.
 const DEFAULT_SECONDS = 3_600;
 const MIN_SECONDS = 600;
 const MAX_SECONDS = 2 ** 32;
-/** As in Kubernetes, an automounted token stays valid this long, for clients that read the file only once. */
+/**
+ * The actual lifetime of an automounted token. As in Kubernetes, it is extended for clients that read the file only
+ * once.
+ */
 const EXTENDED_SECONDS = 365 * 86_400;
 
 export function tokenSpecOf(body: unknown): TokenRequestSpec {

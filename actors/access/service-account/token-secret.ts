@@ -25,7 +25,7 @@ export const TOKEN_SECRET_WATCHES: readonly Watch<Secret>[] = [
   { kind: configMapKind, references: (secret) => (isUnfilled(secret) ? [ROOT_CA] : []) },
 ];
 
-/** The account whose token the Secret can be given now. */
+/** Returns the account to issue the Secret's token for, or undefined if the Secret cannot be filled in now. */
 export function accountToFill(secret: Secret, view: View): KubeObject | undefined {
   if (!isUnfilled(secret) || secret.metadata.deletionTimestamp || rootCaOf(view) === undefined)
     return undefined;
