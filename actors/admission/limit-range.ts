@@ -55,7 +55,7 @@ function setDefaults(request: AdmissionRequest<Pod>, host: AdmissionHost): void 
   };
 }
 
-/** Returns what it has set, for the annotation. */
+/** Sets a container's missing requests and limits. Returns descriptions of the changes, for the annotation. */
 function fill(container: Container, item: LimitRangeItem, noun: string): string[] {
   return (['request', 'limit'] as const).flatMap((word) => {
     const defaults = (word === 'limit' ? item.default : item.defaultRequest) ?? {};

@@ -16,7 +16,7 @@ export function entriesIn<Plural extends string>(
   return [...indexes.get(plural)!.get(view, namespace).values()] as EntryOf<Plural>[];
 }
 
-/** In the order of their names, which is the same on every host. */
+/** Sorted by name, so the order is the same on every host. */
 export function sortedEntriesIn<Plural extends string>(
   view: View,
   plural: Plural,

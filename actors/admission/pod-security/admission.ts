@@ -22,7 +22,7 @@ import {
 } from './standard.ts';
 import { plural } from './subject.ts';
 
-/** Existing pods that are checked when a namespace's level changes. */
+/** Limit on the existing pods that are checked when a namespace's level changes. */
 const MAX_CHECKED_PODS = 3_000;
 
 const inSpec = ({ spec }: KubeObject<Untyped>) => spec?.template;
@@ -85,7 +85,7 @@ function admit(request: AdmissionRequest, modes: Modes | undefined, { notes }: A
   if (warned) request.warn(`would violate ${warned}`);
 }
 
-/** A pod that predates the level can still be updated, unless the update would run something new. */
+/** A pod that predates the level can still be updated, unless the update changes its containers or images. */
 function checkedOnUpdate({ spec }: Pod): unknown {
   return allContainers(spec!).map(({ name, image }) => [name, image]);
 }

@@ -14,7 +14,7 @@ const DEFAULT_CAPABILITIES = (
   'SETFCAP SETGID SETPCAP SETUID SYS_CHROOT'
 ).split(' ');
 
-/** Allowed values, after the version that first allowed them. */
+/** Patterns of allowed values, each paired with the minor version that first allowed it. */
 type Allowed = readonly (readonly [number, RegExp])[];
 const SYSCTLS: Allowed = [
   [0, /^kernel\.shm_rmid_forced$/],
@@ -51,7 +51,7 @@ export function addedCapabilities(subject: Subject, allowed: readonly string[]):
   return found && `${found.who} must not include ${quoted(found.values)} in securityContext.capabilities.add`;
 }
 
-/** In the order of the messages. */
+/** The checks, in the order in which their messages are reported. */
 export const BASELINE = {
   appArmor(subject) {
     const fields = inAllContexts(subject, ({ appArmorProfile }) => unconfined(appArmorProfile));

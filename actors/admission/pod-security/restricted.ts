@@ -8,13 +8,13 @@ const ALLOWED_VOLUMES =
   'configMap csi downwardAPI emptyDir ephemeral image persistentVolumeClaim projected secret'.split(' ');
 
 interface RestrictedCheck {
-  /** The first version of the standard that has it. */
+  /** The first minor version of the standard that includes this check. */
   readonly since: number;
   readonly replaces?: Check;
   readonly check: Check;
 }
 
-/** In the order of the messages. */
+/** The checks, in the order in which their messages are reported. */
 export const RESTRICTED: readonly RestrictedCheck[] = [
   {
     since: 8,

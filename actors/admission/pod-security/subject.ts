@@ -14,7 +14,7 @@ export interface Subject {
 export type Violation = readonly [reason: string, detail: string];
 export type Check = (subject: Subject) => Violation | undefined;
 
-/** Who sets forbidden values, such as `pod and container "a"`, and those values, sorted. */
+/** The parts of a pod that set forbidden values, such as `pod and container "a"`, and those values, sorted. */
 export interface Offence {
   readonly who: string;
   readonly uses: 'uses' | 'use';

@@ -57,7 +57,7 @@ const enforcement: AdmissionPlugin = {
   },
 };
 
-/** A message can quote the parameters, so the user who sets them must be allowed to read them. */
+/** A violation message can quote the parameters, so the user who sets them must be allowed to read them. */
 const parameterAccess: AdmissionPlugin<AdmissionPolicy & AdmissionPolicyBinding> = {
   name: 'PolicyParameterAccess',
   kinds: OWN_KINDS,
@@ -114,7 +114,7 @@ function policyNamed(name: string, { view }: AdmissionHost): PolicySpec | undefi
   return entry && policyIn(entry);
 }
 
-/** The version in which the request matches. Without `resourceRules`, all resources do. */
+/** Returns the API version in which the request matches, if any. Without `resourceRules`, all resources match. */
 async function selectedVersion(
   match: MatchResources,
   request: AdmissionRequest,
@@ -137,7 +137,10 @@ function kindOfParams(wanted: PolicySpec['paramKind'], { registry }: AdmissionHo
     .find(({ apiVersion, kind }) => apiVersion === wanted?.apiVersion && kind === wanted.kind);
 }
 
-/** The policy is evaluated once for each. A string says why the binding cannot be used. */
+/**
+ * Returns the parameter objects; the policy is evaluated once for each. A string is the reason why the binding is
+ * unusable.
+ */
 async function parametersOf(
   { paramKind }: PolicySpec,
   { paramRef }: BindingSpec,

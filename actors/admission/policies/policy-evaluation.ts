@@ -42,7 +42,7 @@ export function violationsOf(spec: Spec, inputs: Readonly<Record<string, unknown
   return violations.map((one) => ({ ...one, message: one.message.slice(0, MAX_MESSAGE) }));
 }
 
-/** A variable that fails has no value, so only the expressions that read it fail. */
+/** A variable that fails to evaluate stays undefined, so only the expressions that read it fail. */
 function evaluator(spec: Spec, inputs: Readonly<Record<string, unknown>>): Evaluate {
   const programs = compiled.get(spec) ?? new Map<string, Program>();
   compiled.set(spec, programs);
@@ -72,7 +72,7 @@ function attempt(expression: string, evaluate: Evaluate): unknown {
   }
 }
 
-/** The result, or the message of the error. */
+/** Returns the boolean result, or an error message. */
 function outcomeOf(expression: string, evaluate: Evaluate): boolean | string {
   const result = attempt(expression, evaluate);
   if (typeof result === 'boolean') return result;

@@ -1,4 +1,4 @@
-// The PriorityClass actor: it exists, and says how much its pods count.
+// The PriorityClass actor. It is passive and only stores a priority value.
 import { TroupeError } from '../../../schemas/errors.ts';
 import { orThrow } from '../../../schemas/or-throw.ts';
 import { PRIORITY_API_VERSION, priorityClassKind, SYSTEM_CLASSES } from '../../../schemas/priority-class.ts';
@@ -16,7 +16,7 @@ export const PriorityClass = defineActor({
   checkUpdate: (before, after) => void orThrow(validateUpdate(before, after)),
 });
 
-/** Those that every cluster has, as they are created. */
+/** The system PriorityClasses that every cluster is created with. */
 export const FIRST_CLASSES = Object.entries(SYSTEM_CLASSES).map(([name, { value, description }]) => ({
   apiVersion: PRIORITY_API_VERSION,
   kind: 'PriorityClass',

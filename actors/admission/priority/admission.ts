@@ -1,5 +1,5 @@
-// The rank of a new pod: from the class it names, else from the class that is everybody's, else 0. A pod
-// cannot give itself another. Reads classes; never changes one.
+// Priority admission. A new pod gets the priority of the PriorityClass that it names, or of the global default class,
+// or 0. A pod that specifies a different value is rejected.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PriorityClass } from '../../../schemas/priority-class.ts';
@@ -21,7 +21,7 @@ export const admitPriority: Admit = async (body, others) => {
   const found = await classOf(asked, String(metadata?.name ?? ''), others);
   const { value, preemptionPolicy = ORDINARY.preemptionPolicy } = found ?? ORDINARY;
   const given = (field: string, is: unknown, computed: unknown) => {
-    // What has not even the right type is refused by the rules for pods.
+    // A value of the wrong type is left for pod validation to reject.
     if (typeof is !== typeof computed || is === computed) return;
     const computing = `priority admission controller computed ${computed} from the given PriorityClass name`;
     throw forbidden(metadata?.name, `the ${field} (${is}) must not be provided in pod spec; ${computing}`);
@@ -45,7 +45,7 @@ async function classOf(
   return found as PriorityClass;
 }
 
-/** The lowest, should there be several: the safest to give to all. */
+/** Returns the global default class. If there are several, the one with the lowest value is the safest. */
 function everybodys(others: Others): PriorityClass | undefined {
   let lowest: PriorityClass | undefined;
   for (const object of others.all(PLURAL)) {

@@ -81,7 +81,7 @@ function unspecified({ spec }: Pod, quota: ResourceQuota): string {
     .join('; ');
 }
 
-/** Rejects a write for which the objects that are stored now leave no room. */
+/** Rejects a write that would exceed a quota, counting only the objects that are already stored. */
 async function checkStored(request: AdmissionRequest, host: AdmissionHost): Promise<void> {
   const { view, bucket, world } = host;
   await view.reach(await bucket.lastRevision());

@@ -6,7 +6,7 @@ import type { ResourceQuota } from '../../../schemas/resource-quota.ts';
 import { type Amounts, largest, sum } from '../amounts.ts';
 import type { Count, QuotaReserve, ReserveAnswer } from './events.ts';
 
-/** Bounds the record. Further writes wait at admission. */
+/** Limits the size of the record. Further writes wait at admission. */
 const MAX_RESERVATIONS = 100;
 
 export interface Reservation extends Omit<QuotaReserve, 'type' | 'generation'> {
@@ -49,7 +49,7 @@ export function answerTo(
   return { granted: exceeded === undefined, exceeded };
 }
 
-/** Why `requested` does not fit; undefined if it does. */
+/** Returns why `requested` exceeds the quota, or undefined if it fits. */
 export function excessOf(
   { metadata, spec }: ResourceQuota,
   used: Amounts,

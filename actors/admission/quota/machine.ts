@@ -1,4 +1,4 @@
-// The decisions of a ResourceQuota: it grants reservations that fit, and replaces them with counts.
+// State machine of a ResourceQuota. It grants reservations that fit, and later replaces them with counted usage.
 import { assign, setup } from 'xstate';
 import { machineTypes } from '../../kernel/registry/machine-types.ts';
 import type { QuotaEvent } from './events.ts';

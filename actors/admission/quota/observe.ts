@@ -8,7 +8,7 @@ import type { QuotaEvent } from './events.ts';
 import type { QuotaContext, Reservation } from './ledger.ts';
 import { kindsLimitedBy, QUOTAS, storedUsage, usageIn } from './usage.ts';
 
-/** The reservation of a host that crashed expires. This is far longer than a paused host keeps its leases. */
+/** Expiry of a reservation, in case its host crashed. It is much longer than a paused host keeps its leases. */
 const RESERVATION_MS = 60_000;
 
 /** A quota can limit any kind, including custom ones. */
@@ -32,7 +32,7 @@ export function observeUsage({
 }: ObserveScope<QuotaContext>): QuotaEvent | undefined {
   const { object, count, reservations } = context;
   const seen = view.get(keyOf(self))!.record.actor.context as Partial<QuotaContext>;
-  // The previous owner's view may have been ahead. This one has caught up when it shows the stored count.
+  // The previous owner's view may have been ahead. This view has caught up when it shows the stored count.
   if (count && view.revision < count.revision && !sameJson(seen.count, count)) return undefined;
 
   const open = reservations.filter(({ isReleased }) => !isReleased);

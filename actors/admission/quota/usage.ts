@@ -1,4 +1,4 @@
-// What an object uses of a quota, and what all stored objects of a namespace use.
+// Computes the quota usage of one object, and of all stored objects in a namespace.
 import { fromToken, idOfKey, toToken } from '../../../messaging/identity.ts';
 import type { UntypedObject } from '../../../schemas/any.ts';
 import { groupOf } from '../../../schemas/kind.ts';
@@ -26,7 +26,10 @@ const PER_CLASS = '.storageclass.storage.k8s.io/';
 
 export interface Usage {
   readonly amounts: Amounts;
-  /** The scopes that apply to the object's kind, each with the object's value: a class name, or whether it is in it. */
+  /**
+   * The scopes that apply to the object's kind, each with the object's value: a class name, or whether the scope
+   * matches.
+   */
   readonly scopes?: Readonly<Record<string, string | boolean>>;
   /** When a pod that is stuck terminating, as on a lost node, stops being charged. Epoch milliseconds. */
   readonly freedAt?: number;

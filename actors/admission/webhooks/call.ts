@@ -21,7 +21,7 @@ type ServiceReference = NonNullable<ClientConfig['service']>;
 
 interface Call {
   readonly timeoutSeconds: number;
-  /** Sent as JSON by POST. Absent: a GET. */
+  /** Sent as JSON in a POST. Without a body, the request is a GET. */
   readonly body?: unknown;
   readonly isUnverified?: boolean;
 }
@@ -32,8 +32,8 @@ const isSimulatedNode = summarize(({ record }: ViewEntry<Node>) => {
 });
 
 /**
- * Why this server cannot exist, if so. Every node must be simulated: otherwise one node that claims to be could turn a
- * policy off.
+ * Returns the reason if the server cannot exist because it is simulated. Every node must be simulated: otherwise a
+ * single node that reports itself as simulated could disable a policy.
  */
 export function whySimulated({ service }: ClientConfig, { world, view }: Caller): string | undefined {
   if (world.isSimulated) return 'a simulation calls no servers';
@@ -100,7 +100,7 @@ export async function sendReview(
   return response;
 }
 
-/** The parser's own error would quote the text, which can hold a Secret. */
+/** Hides the parser's own error, because it quotes the text, which can contain a Secret. */
 export function parsed(text: string, what: string): Untyped {
   try {
     return JSON.parse(text);

@@ -1,4 +1,4 @@
-// The `request` of an AdmissionReview, and what its `response` means.
+// Builds the `request` of an AdmissionReview, and converts a denial in its `response` to an error.
 
 import { deleteOptionsOf } from '../../../messaging/verb-options.ts';
 import { ADMINISTRATOR, serviceAccountUser, type UserInfo } from '../../../schemas/access/user.ts';
@@ -8,11 +8,11 @@ import type { KubeObject } from '../../../schemas/object.ts';
 import type { AdmissionRequest } from '../../kernel/admission/plugin.ts';
 
 const OPTIONS = { CREATE: 'CreateOptions', UPDATE: 'UpdateOptions', DELETE: 'DeleteOptions' } as const;
-/** The codes that a denial keeps. Controllers would take others, such as 404, for a fact about the object. */
+/** The codes that a denial keeps. Controllers would misread others, such as 404, as the state of the object. */
 const DENIALS: readonly ErrorCode[] = ['FORBIDDEN', 'INVALID', 'INTERNAL', 'TOO_MANY_REQUESTS'];
 const MAX_MESSAGE = 4_096;
 
-/** `kind`: the version that the webhook asks for. */
+/** Builds the review request. `kind` is the API version that the webhook receives. */
 export async function reviewOf(request: AdmissionRequest, kind: Kind): Promise<Record<string, unknown>> {
   const { id, operation, subresource, object, oldObject, resourceVersion, dryRun } = request;
   // The object of a subresource can be of another kind, such as Scale.
@@ -55,7 +55,10 @@ function optionsOf({ operation, options, body, dryRun }: AdmissionRequest): obje
   };
 }
 
-/** Policies usually exempt nodes and the ServiceAccounts of kube-system. */
+/**
+ * The user reported for a request that has none. Matches Kubernetes, because policies usually exempt nodes and the
+ * ServiceAccounts of kube-system.
+ */
 function senderOf({ from = '' }: AdmissionRequest): UserInfo {
   if (from === 'api') return ADMINISTRATOR;
   if (from.startsWith('node/'))
@@ -64,7 +67,7 @@ function senderOf({ from = '' }: AdmissionRequest): UserInfo {
   return serviceAccountUser('kube-system', `${kind}-controller`);
 }
 
-/** True for a webhook's denial, and for the failure to call one or to apply its patch. */
+/** True for a webhook's denial, and for a failure to call a webhook or to apply its patch. */
 export function isWebhookError(error: unknown): boolean {
   return (
     error instanceof TroupeError &&
@@ -76,6 +79,6 @@ export function denial(webhook: string, status: Record<string, unknown> | undefi
   const code = DENIALS.find((one) => ERRORS[one].http === status?.code) ?? 'BAD_REQUEST';
   const reason = String(status?.message || status?.reason || '').slice(0, MAX_MESSAGE);
   const message = `admission webhook "${webhook}" denied the request${reason ? `: ${reason}` : ' without explanation'}`;
-  // Without causes, the client takes a 429 for a full queue and retries it.
+  // Without causes, the client treats a 429 as a full queue and retries it.
   return new TroupeError(code, message, { details: code === 'TOO_MANY_REQUESTS' ? { causes: [] } : {} });
 }

@@ -74,7 +74,7 @@ function definitionOf(kind: Kind, hooks: Partial<AdmissionPlugin>): ActorDefinit
   };
 }
 
-/** The webhooks whose rules match, by the name of their configuration; undefined when there are none. */
+/** The webhooks whose rules match, ordered by the name of their configuration; undefined when there are none. */
 function hooksFor(kind: Kind, request: AdmissionRequest, { view }: AdmissionHost): Webhook[] | undefined {
   if (view.count(kind.plural) === 0) return undefined;
   // A broken webhook must block neither its own removal nor the start of a host.
@@ -91,7 +91,7 @@ async function validate(hooks: Webhook[], request: AdmissionRequest, host: Admis
   for (const result of results) if (result.status === 'rejected') throw result.reason;
 }
 
-/** Calls the webhooks in order, and then once more those with `IfNeeded` whose result has changed since. */
+/** Calls the webhooks in order, then reinvokes each `IfNeeded` webhook if the object changed after its call. */
 async function mutate(
   hooks: Webhook[],
   request: AdmissionRequest,
@@ -132,7 +132,7 @@ async function patched(
     if (object.kind !== kind || object.apiVersion !== apiVersion)
       throw new Error('kind and apiVersion cannot be changed');
     if (kind !== request.kind.kind) return object;
-    // Only Troupe writes these.
+    // Only Troupe may set these fields.
     const { resourceVersion, deletionTimestamp, deletionGracePeriodSeconds } = request.object.metadata;
     const metadata = { ...object.metadata, resourceVersion, deletionTimestamp, deletionGracePeriodSeconds };
     return decodeMutated(await converted({ ...object, metadata }, request.kind), request);
@@ -141,7 +141,10 @@ async function patched(
   }
 }
 
-/** Undefined when the webhook does not apply, or failed and may be ignored. Throws its denial. */
+/**
+ * Returns undefined if the webhook does not apply, or failed with `failurePolicy: Ignore`. Throws if it denies the
+ * request.
+ */
 async function invoke(
   hook: Webhook,
   request: AdmissionRequest,
@@ -151,7 +154,7 @@ async function invoke(
   if (!(await matchesSelectors(hook, request, host))) return undefined;
   const review = await reviewOf(request, matchedVersion(hook, request)!);
   const skip = (why: string) => void request.warn(`admission webhook "${name}" was skipped: ${why}`);
-  // `failurePolicy` applies to a condition that fails, but not to an overloaded host.
+  // `failurePolicy` applies when a condition fails to evaluate, but not when the host is overloaded.
   const matched = await paced(host.world.clock, hook, () =>
     E.tryCatch(() => matchesConditions(hook, review), E.toError),
   );
