@@ -1,4 +1,4 @@
-// For effects that ask this host's view: everything that was stored before is seen.
+// Waits until this host's view shows everything stored so far. Used by effects that read the view.
 import { bucketsOf } from '../../messaging/subjects.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';
 

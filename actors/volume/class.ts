@@ -1,4 +1,4 @@
-// The actors of StorageClasses and VolumeSnapshotClasses: they exist, and say who makes volumes or snapshots and how.
+// The StorageClass and VolumeSnapshotClass actors. They are passive and only store a driver and its parameters.
 import { snapshotClassKind } from '../../schemas/volume/snapshot-class.ts';
 import { storageClassKind } from '../../schemas/volume/storage-class.ts';
 import { passiveActor } from '../kernel/registry/passive.ts';

@@ -1,6 +1,6 @@
-// Secrets that CSI drivers want with their calls. A class names them in its parameters, where parts of the claim may
-// stand, as Kubernetes' external provisioner has it; volumes of the class refer to them. Objects hold names alone: the
-// values are read for each call, and are in no record, Event, error or line of a trace.
+// Secrets that CSI drivers need for their calls. A class names them in its parameters, which can contain template
+// variables for the claim, as with Kubernetes' external provisioner. Provisioned volumes refer to the Secrets by name
+// only. The values are read for each call and never appear in a record, Event, error or log line.
 
 import { bucketsOf } from '../../messaging/subjects.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -19,12 +19,12 @@ const PREFIX = 'csi.storage.k8s.io/';
 const DELETION = 'volume.kubernetes.io/provisioner-deletion-secret';
 const SNAPSHOT_DELETION = 'snapshot.storage.kubernetes.io/deletion-secret';
 
-/** The Secret for making and removing volumes. Errors: INVALID. */
+/** Returns the Secret for provisioning and deleting volumes. Errors: INVALID. */
 export function provisionerSecret(parameters: Texts, claim: KubeObject): SecretReference | undefined {
   return namedFor('provisioner', parameters, claim);
 }
 
-/** The Secret for taking and removing snapshots. Errors: INVALID. */
+/** Returns the Secret for creating and deleting snapshots. Errors: INVALID. */
 export function snapshotterSecret(
   parameters: Texts,
   { metadata }: KubeObject,
@@ -37,7 +37,7 @@ export function snapshotterSecret(
   return named('snapshotter', parameters, parts, { ...parts, 'volumesnapshot.name': metadata.name });
 }
 
-/** What a volume's `csi` says of its Secrets. Errors: INVALID. */
+/** Returns the Secret reference fields for a volume's `csi` source. Errors: INVALID. */
 export function secretMembers(parameters: Texts, claim: KubeObject): Record<string, SecretReference> {
   const members = Object.entries(SECRET_REF_FIELDS).flatMap(([call, member]) => {
     const secret = namedFor(call, parameters, claim);
@@ -56,7 +56,10 @@ function namedFor(call: string, parameters: Texts, { metadata }: KubeObject): Se
   });
 }
 
-/** `parts` may stand in the namespace, `all` in the name: whoever writes an object must not choose the namespace. */
+/**
+ * The namespace may use only `namespaceVars`, while the name may use `nameVars`. The author of an object must not be
+ * able to choose the namespace.
+ */
 function named(call: string, parameters: Texts, parts: Texts, all: Texts): SecretReference | undefined {
   const [nameKey, namespaceKey] = [`${PREFIX}${call}-secret-name`, `${PREFIX}${call}-secret-namespace`];
   const [name, namespace] = [parameters[nameKey], parameters[namespaceKey]];
@@ -70,7 +73,7 @@ function named(call: string, parameters: Texts, parts: Texts, all: Texts): Secre
   return { name: filled(nameKey, name, all), namespace: filled(namespaceKey, namespace, parts) };
 }
 
-/** Puts what is meant in the place of each `${…}`. */
+/** Substitutes each `${…}` template variable. */
 function filled(key: string, text: string, parts: Texts): string {
   return text.replaceAll(/\$\{([^}]*)\}/g, (written, part: string) => {
     if (Object.hasOwn(parts, part)) return parts[part]!;
@@ -82,7 +85,7 @@ function invalid(key: string, why: string): TroupeError {
   return new TroupeError('INVALID', `parameters[${key}]: ${why}`);
 }
 
-/** Kubernetes' annotations for the Secret that removing the volume takes. */
+/** Returns Kubernetes' annotations that name the Secret for deleting the volume. */
 export function deletionAnnotations(secret: SecretReference | undefined): Record<string, string> {
   return annotationsFor(DELETION, secret);
 }
@@ -91,7 +94,7 @@ export function deletionSecret(volume: KubeObject): SecretReference | undefined 
   return annotatedSecret(DELETION, volume);
 }
 
-/** Those for the Secret of a snapshot. */
+/** Returns the annotations that name the Secret for deleting a snapshot. */
 export function keptSecret(secret: SecretReference | undefined): Record<string, string> {
   return annotationsFor(SNAPSHOT_DELETION, secret);
 }
@@ -109,7 +112,10 @@ function annotatedSecret(key: string, { metadata }: KubeObject): SecretReference
   return name ? { name, namespace } : undefined;
 }
 
-/** `secrets` for an order to a node; nothing without a reference. Errors: REFUSED when there is no such Secret. */
+/**
+ * Reads the `secrets` field for a request to a node. Empty without a reference. Errors: REFUSED when the Secret does
+ * not exist.
+ */
 export async function secretsFor(
   reference: SecretReference | undefined,
   { world, cluster }: Pick<EffectScope, 'world' | 'cluster'>,

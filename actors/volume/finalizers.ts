@@ -1,5 +1,5 @@
-// The finalizers that keep a claim while a pod uses it, a volume while it is bound, and snapshots while there is
-// something of them on the storage. Pure.
+// Finalizers that protect a claim while a pod uses it, a volume while it is bound, and snapshot objects while the
+// snapshot exists in the storage backend. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
 import { withEnd } from '../kernel/api/verbs.ts';
 
@@ -9,7 +9,7 @@ const SNAPSHOT = 'snapshot.storage.kubernetes.io';
 export const SNAPSHOT_PROTECTION = `${SNAPSHOT}/volumesnapshot-bound-protection`;
 export const CONTENT_PROTECTION = `${SNAPSHOT}/volumesnapshotcontent-bound-protection`;
 
-/** One that is on its way out is not held back anew. */
+/** Adds the finalizer, unless the object is already terminating. */
 export function protectedBy<T extends KubeObject>(finalizer: string, object: T): T {
   const { finalizers = [], deletionTimestamp } = object.metadata;
   if (finalizers.includes(finalizer) || deletionTimestamp !== undefined) return object;
@@ -20,7 +20,7 @@ export function isProtectedBy(finalizer: string, { metadata }: KubeObject): bool
   return metadata.finalizers?.includes(finalizer) === true;
 }
 
-/** Free to go, and going. */
+/** Removes the finalizer and marks the object for immediate deletion. */
 export function letGo<T extends KubeObject>(finalizer: string, object: T, nowMs: number): T {
   const finalizers = (object.metadata.finalizers ?? []).filter((one) => one !== finalizer);
   return withEnd({ ...object, metadata: { ...object.metadata, finalizers } }, 0, nowMs);

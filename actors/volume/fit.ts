@@ -1,5 +1,5 @@
-// Whether a volume is what a claim asks for, in Kubernetes' rules and words: the class is the same, the modes of access
-// are among the volume's, it is large enough, and of the same volumeMode. Pure.
+// Checks whether a volume satisfies a claim, with Kubernetes' rules and messages: same class, supported access modes,
+// enough capacity and same volumeMode. Pure.
 
 import { orThrow } from '../../schemas/or-throw.ts';
 import { nanosOf } from '../../schemas/quantity.ts';
@@ -7,7 +7,10 @@ import { matches, type Selector, selectorOf } from '../../schemas/selector.ts';
 import type { ClaimSpec } from '../../schemas/volume/claim-spec.ts';
 import type { PersistentVolume, VolumeSpec } from '../../schemas/volume/persistent-volume.ts';
 
-/** Why the volume cannot be this claim's; undefined when it can. A selector is looked at where nobody has chosen. */
+/**
+ * Returns why the volume does not satisfy the claim, or undefined if it does. The selector is checked separately, and
+ * only for volumes that are not pre-bound.
+ */
 export function mismatch(volume: VolumeSpec, claim: ClaimSpec): string | undefined {
   if (sizeOf(volume) < askedOf(claim)) return 'requested PV is too small';
   if ((volume.storageClassName ?? '') !== (claim.storageClassName ?? '')) {
@@ -20,14 +23,14 @@ export function mismatch(volume: VolumeSpec, claim: ClaimSpec): string | undefin
   return hasModes ? undefined : 'incompatible accessMode';
 }
 
-/** Without a selector a claim takes any. */
+/** A claim without a selector matches any volume. */
 export function isSelected({ selector }: ClaimSpec, { metadata }: PersistentVolume): boolean {
   if (selector === undefined) return true;
   const wanted: Selector = orThrow(selectorOf(selector));
   return matches(wanted, metadata.labels);
 }
 
-/** Billionths of a byte. */
+/** Returns the capacity in billionths of a byte. */
 export function sizeOf({ capacity }: VolumeSpec): bigint {
   return nanosOf(capacity?.storage ?? '0');
 }
@@ -36,7 +39,7 @@ export function askedOf({ resources }: ClaimSpec): bigint {
   return nanosOf(resources?.requests?.storage ?? '0');
 }
 
-/** True when the claim asks for more than this. */
+/** True when the claim requests more than this capacity. */
 export function isLarger(claim: ClaimSpec, capacity: Readonly<Record<string, string>> | undefined): boolean {
   return capacity !== undefined && askedOf(claim) > nanosOf(capacity.storage ?? '0');
 }

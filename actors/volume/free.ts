@@ -1,5 +1,5 @@
-// The volumes that nobody has, by class, in the order in which claims take them: the smallest first, and of equals the
-// one that can the least besides. Kept in order with every change, so that a claim looks at none but those it passes.
+// Index of the available volumes by class, in the order in which claims match them: smallest first, then fewest access
+// modes. It stays sorted on every change, so a claim inspects only the candidates that it needs.
 import type { PersistentVolume } from '../../schemas/volume/persistent-volume.ts';
 import { sizeOf } from './fit.ts';
 
@@ -13,14 +13,14 @@ export class FreeVolumes {
   private readonly classes = new Map<string, Entry[]>();
   private readonly entries = new Map<string, Entry>();
 
-  /** Those of the class that hold so much, in billionths of a byte. */
+  /** Yields the volumes of the class with at least this capacity, in billionths of a byte. */
   *of(storageClass: string, size: bigint): Iterable<PersistentVolume> {
     const all = this.classes.get(storageClass) ?? [];
     const first = firstOf(all, (entry) => entry.size >= size);
     for (let index = first; index < all.length; index += 1) yield all[index]!.volume;
   }
 
-  /** Undefined: it is not free. */
+  /** Pass undefined for a volume that is no longer available. */
   put(name: string, volume: PersistentVolume | undefined): void {
     const before = this.entries.get(name);
     if (before) this.take(before);
@@ -41,7 +41,7 @@ export class FreeVolumes {
   }
 }
 
-/** Where it stands, or is to stand. */
+/** Returns the entry's index, or the index at which to insert it. */
 function placeOf(entry: Entry, all: readonly Entry[]): number {
   return firstOf(all, (other) => !isBefore(other, entry));
 }
@@ -54,7 +54,7 @@ function isBefore(left: Entry, right: Entry): boolean {
 
 const modesOf = ({ volume }: Entry) => volume.spec?.accessModes?.length ?? 0;
 
-/** The first for which it holds, as it does for all that follow. */
+/** Binary search for the first entry that satisfies the predicate. All later entries must satisfy it too. */
 function firstOf(all: readonly Entry[], holds: (entry: Entry) => boolean): number {
   let [from, to] = [0, all.length];
   while (from < to) {

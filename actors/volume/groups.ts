@@ -1,4 +1,4 @@
-// Members in groups, each in one at most, found by either. Pure.
+// A two-way index between members and groups. Each member is in at most one group. Pure.
 
 const NOBODY: ReadonlySet<string> = new Set();
 
@@ -14,7 +14,7 @@ export class Groups {
     return this.groups.keys();
   }
 
-  /** Undefined: in none. */
+  /** Pass undefined to remove the member from its group. */
   put(member: string, group: string | undefined): void {
     const before = this.groups.get(member);
     if (before === group) return;

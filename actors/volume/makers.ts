@@ -1,5 +1,5 @@
-// Who makes volumes: a node that serves the provisioner, or a NATS micro service, which is what a provisioner of the
-// domain `nats.troupe.dev` names. A service hears the same orders as a node and answers in the same words.
+// Sends storage requests to a provisioner: either a node that runs it, or a NATS micro service if the provisioner's
+// name is in the domain `nats.troupe.dev`. Services and nodes use the same requests and replies.
 import type * as t from 'io-ts';
 import { answerOf, encode, HEADER } from '../../messaging/envelope.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
@@ -8,10 +8,10 @@ import type { EffectScope } from '../kernel/registry/definition.ts';
 
 const SERVICES = 'nats.troupe.dev/';
 
-/** How long one may take to answer; one that needs longer says that it is under way. */
+/** Request timeout. A provisioner that needs longer replies that the operation is in progress. */
 const ANSWER_MS = 30_000;
 
-/** After these nothing is left of the attempt. */
+/** Errors after which the attempt is known to have left nothing behind. */
 export const REFUSALS = ['REFUSED', 'INVALID', 'BAD_REQUEST', 'UNSUPPORTED'] as const;
 
 export function isService(provisioner: string): boolean {
@@ -19,7 +19,7 @@ export function isService(provisioner: string): boolean {
 }
 
 export interface Order<Answer> {
-  /** The name of a node, or the provisioner that is a service. */
+  /** The name of a node, or the provisioner name of a service. */
   readonly maker: string;
   readonly verb: 'provision' | 'unprovision' | 'expand' | 'snapshot' | 'unsnapshot';
   readonly body: object;
@@ -27,8 +27,8 @@ export interface Order<Answer> {
 }
 
 /**
- * Errors: UNAVAILABLE when nobody has heard it, UNSERVED when it makes no such volumes now, INTERNAL for nonsense, and
- * what the maker says.
+ * Errors: UNAVAILABLE when there is no responder, UNSERVED when the target does not run this provisioner now, INTERNAL
+ * for an invalid reply, and any error that the provisioner returns.
  */
 export async function askMaker<Answer>(
   { maker, verb, body, answer }: Order<Answer>,
@@ -45,7 +45,7 @@ async function askService(subject: string, body: object, { world }: Pick<EffectS
   const message = await world.bus.request(subject, encode(body), { timeoutMs: ANSWER_MS });
   const refusal = message.headers[HEADER.serviceError];
   const value = answerOf(message);
-  // As clients of NATS have their services say it.
+  // NATS micro services report errors in this header.
   if (refusal !== undefined) throw new TroupeError('REFUSED', refusal);
   return value;
 }

@@ -1,4 +1,4 @@
-// The messages about volumes, for the table of all: subject, body, answer, who says it and why.
+// The storage messages, for the generated reference: subject, sender, purpose, body and reply.
 import type * as t from 'io-ts';
 import type { MessageRow } from '../../schemas/protocols/message-row.ts';
 import * as snapshots from '../../schemas/protocols/snapshot.ts';

@@ -1,8 +1,11 @@
-// Where the volumes can be used that a node makes: nodes whose labels say the same of it know of each other's. Pure.
+// Computes the topology in which a node's provisioned volumes are accessible. Nodes with the same topology can see each
+// other's volumes. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
 import { TOPOLOGY_KEYS } from '../../schemas/protocols/volume.ts';
 
-/** By provisioner; one that is not here makes volumes for all nodes. */
+/**
+ * Returns the node's topology by provisioner. A provisioner without an entry creates volumes that all nodes can access.
+ */
 export function placesOf({ metadata }: KubeObject): Readonly<Record<string, string>> {
   const { name, labels = {}, annotations = {} } = metadata;
   const placeBy = (keys: readonly string[]) => {
@@ -12,7 +15,7 @@ export function placesOf({ metadata }: KubeObject): Readonly<Record<string, stri
   return Object.fromEntries(keysIn(annotations[TOPOLOGY_KEYS]).map(([name, keys]) => [name, placeBy(keys)]));
 }
 
-/** Users may write there what they like. */
+/** Users can edit the annotation, so invalid content is ignored. */
 function keysIn(text = '{}'): [string, readonly string[]][] {
   try {
     const isKeys = (keys: unknown) => Array.isArray(keys) && keys.length > 0;

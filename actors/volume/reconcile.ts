@@ -1,4 +1,4 @@
-// What the four storage kinds share: each finds its next event in the storage table of its host.
+// Reconciliation shared by the four storage kinds. Each computes its next event from its host's storage table.
 import type { AnyEventObject } from 'xstate';
 import { keyOf } from '../../messaging/identity.ts';
 import type { Kind } from '../../schemas/kind.ts';

@@ -1,5 +1,5 @@
-// What a host knows of volumes, claims, classes, the pods that use them and the nodes that make them: kept up to date
-// by the view, never listed. It may be a little behind; the volume's own answer corrects it.
+// A host's cache of volumes, claims, StorageClasses, the pods that use claims and the nodes that run provisioners. The
+// view updates it incrementally. It can lag slightly, so a volume's reply to a request is authoritative.
 import { hashOf, idOfKey } from '../../messaging/identity.ts';
 import type { Node } from '../../schemas/node.ts';
 import { readinessIn, taintsIn } from '../../schemas/node-state.ts';
@@ -38,13 +38,13 @@ export interface KnownClaim {
   readonly key: string;
   readonly object: VolumeClaim;
   readonly state: string;
-  /** Why it waits, as its record has it. */
+  /** The stored reason why the claim is pending. */
   readonly waits: Waits | undefined;
-  /** The volume that it asks for. */
+  /** The volume that the claim is binding. */
   readonly asks: string | undefined;
-  /** The node that is making its volume. */
+  /** The node that is provisioning the claim's volume. */
   readonly maker: string | undefined;
-  /** Nodes on which it could not be made lately. */
+  /** Nodes on which provisioning failed recently. */
   readonly failedOn: readonly string[];
 }
 
@@ -58,11 +58,11 @@ export interface KnownVolume {
 export interface User {
   readonly key: string;
   readonly uid: string;
-  /** Where it is, once it has a node. */
+  /** The pod's node, once it is bound. */
   readonly node: string | undefined;
-  /** The revision at which it was first seen there; later than that of any other when it is nowhere yet. */
+  /** The revision at which the view first showed the pod on its node. Infinite for an unbound pod. */
   readonly boundAt: number;
-  /** It uses nothing any more, and keeps its claims all the same. */
+  /** The pod has succeeded or failed. It no longer uses the volume, but still blocks the claim's deletion. */
   readonly isEnded: boolean;
 }
 
@@ -70,19 +70,21 @@ export interface KnownNode {
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly provisioners: ReadonlySet<string>;
-  /** By provisioner, where its volumes can be used that are made there; one that is not here: everywhere. */
+  /**
+   * By provisioner: the topology in which volumes provisioned on this node are accessible. No entry means all nodes.
+   */
   readonly places: Readonly<Record<string, string>>;
   readonly isReady: boolean;
-  /** Since when it is this machine, and this boot of it; epoch milliseconds. */
+  /** Time at which the current boot of the current machine registered the Node, in epoch milliseconds. */
   readonly heldAt?: number;
-  /** Declared to be off: nothing of it writes anywhere. */
+  /** The node has the out-of-service taint, so it no longer writes to any volume. */
   readonly isOut: boolean;
 }
 
 const OUT_OF_SERVICE = 'node.kubernetes.io/out-of-service';
 const tables = new WeakMap<View, StorageTable>();
 
-/** The table of this process; made with the first question. */
+/** Returns the table for this view, creating it on first use. */
 export function storageTableOf(view: View): StorageTable {
   const table = tables.get(view) ?? new StorageTable(view);
   tables.set(view, table);
@@ -95,19 +97,19 @@ export class StorageTable {
   private readonly classes = new Map<string, StorageClass>();
   private readonly nodes = new Map<string, KnownNode>();
   private readonly users = new Map<string, Map<string, User>>();
-  /** Claims of each pod, by its key. */
+  /** Claim keys by pod key. */
   private readonly uses = new Map<string, readonly string[]>();
-  /** Volumes that nobody has or is to have. */
+  /** Volumes that are neither bound nor reserved for a claim. */
   private readonly free = new FreeVolumes();
-  /** Names of volumes that pods of deleted Nodes have. */
+  /** Names of volumes that are still attached to deleted or replaced Nodes. */
   private readonly lost = new Set<string>();
-  /** Names of volumes by the key of the claim that they name. */
+  /** Names of volumes, grouped by the key of the claim that they refer to. */
   private readonly held = new Groups();
-  /** Keys of claims without a volume, by class. */
+  /** Keys of pending claims, grouped by class. */
   private readonly waiting = new Groups();
-  /** Keys of all claims by the volume that they name. */
+  /** Keys of all claims, grouped by the volume that they name. */
   private readonly naming = new Groups();
-  /** Keys of claims without a volume by the snapshot or claim that theirs is to be made of. */
+  /** Keys of pending claims, grouped by the snapshot or claim that is their data source. */
   private readonly sourced = new Groups();
   readonly snapshots: SnapshotTable;
 
@@ -136,7 +138,7 @@ export class StorageTable {
     return defaultOf(this.classes.values());
   }
 
-  /** The pods that use a claim, in the order in which they got their nodes. */
+  /** Returns the pods that use a claim, in the order in which they were bound to nodes. */
   usersOf(claim: string): User[] {
     const byTurn = (left: User, right: User) =>
       left.boundAt === right.boundAt ? (left.key < right.key ? -1 : 1) : left.boundAt - right.boundAt;
@@ -152,12 +154,12 @@ export class StorageTable {
     return this.uses.get(pod) ?? [];
   }
 
-  /** Those of the class that hold so much, the best first. */
+  /** Returns the available volumes of the class with at least this capacity, best match first. */
   freeOf(storageClass: string, size: bigint): Iterable<PersistentVolume> {
     return this.free.of(storageClass, size);
   }
 
-  /** The volumes that name a claim, whether it has them or is to have them. */
+  /** Returns the volumes whose `claimRef` names the claim, whether bound or pre-bound. */
   heldFor(claim: string): PersistentVolume[] {
     return [...this.held.of(claim)].map((name) => this.volumes.get(name)!.object);
   }
@@ -170,12 +172,12 @@ export class StorageTable {
     return this.waiting.all();
   }
 
-  /** The claims that name this volume, whether they have it, had it or wish for it. */
+  /** Returns the claims whose `volumeName` is this volume, whether bound, lost or pending. */
   namingVolume(name: string): Iterable<string> {
     return this.naming.of(name);
   }
 
-  /** The claims whose volumes are to be made of this snapshot or claim. */
+  /** Returns the pending claims whose data source is this snapshot or claim. */
   sourcedBy(key: string): Iterable<string> {
     return this.sourced.of(key);
   }
@@ -184,14 +186,14 @@ export class StorageTable {
     return this.sourced.of(key).size > 0;
   }
 
-  /** True while a pod has the claim, or a driver copies what its volume holds. */
+  /** True while a bound pod uses the claim, or a driver is cloning it or taking a snapshot of it. */
   isUsed(claim: string): boolean {
     const isCopied = [...this.sourced.of(claim)].some((key) => this.claims.get(key)?.maker !== undefined);
     const hasPod = this.usersOf(claim).some(({ node }) => node !== undefined);
     return hasPod || isCopied || this.snapshots.isBeingTaken(claim);
   }
 
-  /** Names of volumes that pods have on this node. */
+  /** Yields the names of the volumes that are attached to this node. */
   *attachedTo(node: string): Iterable<string> {
     for (const [name, { attachments }] of this.volumes) {
       if (Object.values(attachments).some((one) => one.node === node)) yield name;
@@ -203,8 +205,8 @@ export class StorageTable {
   }
 
   /**
-   * Who can be asked for volumes of the provisioner: itself when it is a service, or a ready node that serves it and
-   * from which the volume can be reached; the same for the same `lot`.
+   * Returns the target of requests for a provisioner: the provisioner itself if it is a NATS service, or else a ready
+   * node that runs it and can access the volume. The same `seed` selects the same node.
    */
   makerFor(
     provisioner: string,
@@ -268,7 +270,7 @@ export class StorageTable {
     if (lostNodes(this.volumes.get(name)?.attachments ?? {}).length > 0) this.lost.add(name);
     else this.lost.delete(name);
     const { claimRef } = record?.object.spec ?? {};
-    // One that is held after a fault answers nobody.
+    // A quarantined volume does not reply to bind requests.
     const isFree = record?.actor.value === 'available' && !record.actor.quarantine && !claimRef?.name;
     this.free.put(name, isFree ? record.object : undefined);
     this.held.put(name, claimRef?.name ? claimKey(claimRef.namespace, claimRef.name) : undefined);
@@ -295,7 +297,7 @@ export class StorageTable {
   }
 }
 
-/** Claims that say nothing of a class stand here: no class has such a name. */
+/** The group of claims without a `storageClassName`. It is not a valid class name. */
 export const NO_CLASS = ' ';
 
 export function nodeOf({ object: node, actor }: ActorRecord<Node>): KnownNode {

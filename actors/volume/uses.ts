@@ -1,5 +1,4 @@
-// The claims that a pod uses: those it names, and those made for it alone from the templates of its ephemeral volumes.
-// Pure.
+// Lists the claims that a pod uses: those that it names, and those created for its generic ephemeral volumes. Pure.
 
 import { keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -7,14 +6,14 @@ import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import { claimNameOf } from '../../schemas/pod/volume-claims.ts';
 import type { ClaimSpec } from '../../schemas/volume/claim-spec.ts';
 
-/** On a claim that waited for its first pod: where that is. */
+/** The annotation on a WaitForFirstConsumer claim that names the node of its first pod. */
 export const SELECTED_NODE = 'volume.kubernetes.io/selected-node';
 
 export interface ClaimUse {
   /** The claim's name, in the pod's namespace. */
   readonly claim: string;
   readonly isReadOnly: boolean;
-  /** For an ephemeral volume: what its claim is made from. */
+  /** The claim template of a generic ephemeral volume. */
   readonly template?: { readonly metadata?: Partial<KubeObject['metadata']>; readonly spec: ClaimSpec };
 }
 

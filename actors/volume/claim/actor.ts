@@ -1,4 +1,4 @@
-// The PersistentVolumeClaim actor: its machine, events, effects and status tied together for the kernel.
+// Defines the PersistentVolumeClaim kind from its machine, events, effects and status.
 
 import { claimKind } from '../../../schemas/volume/claim.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';

@@ -1,5 +1,4 @@
-// What other objects say about a claim: the class of one that names none, and whether one may ask for more. Reads
-// classes; never changes one.
+// Admission of PersistentVolumeClaims: sets the default StorageClass, and allows expansion only if the class does.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
@@ -10,7 +9,7 @@ import { defaultOf, type StorageClass } from '../../../schemas/volume/storage-cl
 import type { Admit, Claim } from '../../kernel/registry/admission.ts';
 import { readKept } from '../../kernel/store/kept.ts';
 
-/** Kubernetes' DefaultStorageClass. */
+/** Equivalent of Kubernetes' DefaultStorageClass admission plugin. */
 export const admitClass: Admit = async (body, others) => {
   const { spec } = (body ?? {}) as { spec?: { storageClassName?: unknown } };
   if (spec?.storageClassName !== undefined) return {};
@@ -18,7 +17,7 @@ export const admitClass: Admit = async (body, others) => {
   return usual && !isFallbackClass(usual) ? { storageClassName: usual.metadata.name } : {};
 };
 
-/** Kubernetes' PersistentVolumeClaimResize. */
+/** Equivalent of Kubernetes' PersistentVolumeClaimResize admission plugin. */
 export const admitGrowth: Claim = async ({ before, after, view, bucket }) => {
   const [was, is] = [before, after].map((claim) => (claim as VolumeClaim | undefined)?.spec);
   const [former, size] = [was, is].map((spec) => spec?.resources?.requests?.storage ?? '0');

@@ -1,6 +1,6 @@
-// Which free volume a claim gets: the smallest that is large enough, and of those of its pod's node. The claims of one
-// pod get one each, the smallest claim first, as in Kubernetes: placement asks whether there are enough on a node, each
-// claim which is its own, and both come to the same. Pure.
+// Matches claims to available volumes: a claim gets the smallest volume that is large enough and accessible from its
+// pod's node. As in Kubernetes, the claims of one pod each get a different volume, smallest claim first. The scheduler
+// and the claims use the same matching, so they agree on the result. Pure.
 
 import { isSelectedBy } from '../../../schemas/pod/node-selector.ts';
 import type { ClaimSpec } from '../../../schemas/volume/claim-spec.ts';
@@ -9,10 +9,10 @@ import { askedOf, isSelected, mismatch } from '../fit.ts';
 import type { KnownClaim, KnownNode, StorageTable } from '../table.ts';
 import { namedSource } from './data-source.ts';
 
-/** Volumes that were offered just now, each to one claim, which no record shows yet. */
+/** Volumes that were just offered to a claim, before any record shows the match. */
 export class Offers {
   private readonly volumes = new Set<string>();
-  /** Volumes by the keys of their claims. */
+  /** Volume names by claim key. */
   private readonly claims = new Map<string, string>();
 
   add(volume: string, claim: string): void {
@@ -40,7 +40,7 @@ export class Offers {
 
 const NO_OFFERS = new Offers();
 
-/** Of these claims, those without a volume that wait for a pod's node. */
+/** Returns those of the claims that have no volume and use WaitForFirstConsumer binding. */
 export function lateClaims(keys: readonly string[], table: StorageTable): KnownClaim[] {
   return keys.flatMap((key) => {
     const claim = table.claim(key);
@@ -52,7 +52,10 @@ export function isLate({ object: { spec } }: KnownClaim, table: StorageTable): b
   return table.storageClass(spec?.storageClassName)?.volumeBindingMode === 'WaitForFirstConsumer';
 }
 
-/** By the key of the claim; one for which there is nothing is left out. What a claim asks for already is its own. */
+/**
+ * Returns the matched volumes by claim key, omitting claims without a match. A claim keeps a volume that it is already
+ * binding.
+ */
 export function choiceOn(
   node: KnownNode,
   claims: Iterable<KnownClaim>,
@@ -84,14 +87,17 @@ function bySize(left: KnownClaim, right: KnownClaim): number {
   return left.key < right.key ? -1 : 1;
 }
 
-/** `node`: where a pod is that uses the claim. */
+/**
+ * Returns the smallest available volume that satisfies the claim. If `node` is given, the volume must be accessible
+ * from it.
+ */
 export function smallest(
   spec: ClaimSpec,
   table: StorageTable,
   isTaken: (volume: string) => boolean,
   node?: KnownNode,
 ): PersistentVolume | undefined {
-  // What it is to hold no other volume holds.
+  // No existing volume has the content of a claim's data source.
   if (namedSource(spec)) return undefined;
   for (const volume of table.freeOf(spec.storageClassName ?? '', askedOf(spec))) {
     if (isTaken(volume.metadata.name) || volume.metadata.deletionTimestamp) continue;
@@ -107,7 +113,7 @@ function isReached({ spec }: PersistentVolume, node: KnownNode): boolean {
   return !required || isSelectedBy(required, node);
 }
 
-/** A claim that has had it is to have it again: pods may still use what is in it. */
+/** True when a claim was bound to the volume before and must get it back, since pods may still use its data. */
 function isMissed(volume: PersistentVolume, table: StorageTable): boolean {
   return [...table.namingVolume(volume.metadata.name)].some((key) => {
     const claim = table.claim(key)!;
@@ -116,7 +122,7 @@ function isMissed(volume: PersistentVolume, table: StorageTable): boolean {
   });
 }
 
-/** Made anew, it is the volume that the claim has lost. */
+/** True when the volume is a recreation of the one that the claim lost. */
 export function isBack(volume: PersistentVolume, claim: KnownClaim): boolean {
   const { metadata, spec } = volume;
   const isFree = !spec?.claimRef?.name && !metadata.deletionTimestamp;

@@ -1,5 +1,5 @@
-// What a claim's volume is to hold from the beginning: a snapshot, or what the volume of another claim holds. Rules and
-// words are those of Kubernetes' external provisioner. Pure.
+// Resolves a claim's data source: a snapshot to restore, or another claim to clone. The rules and messages follow
+// Kubernetes' external provisioner. Pure.
 
 import { isSelectedBy } from '../../../schemas/pod/node-selector.ts';
 import type { ContentSource } from '../../../schemas/protocols/volume.ts';
@@ -14,25 +14,25 @@ import type { KnownNode, StorageTable } from '../table.ts';
 import { claimKey } from '../uses.ts';
 
 export interface DataSource {
-  /** Absent: the volume is to be empty. */
+  /** Absent for an empty volume. */
   readonly from?: ContentSource;
-  /** Where it can be had. */
+  /** Whether the source is accessible from a node. */
   readonly isIn: (node: KnownNode) => boolean;
 }
 
-/** What the claim names: the newer field counts where both are given, since they are the same. */
+/** Returns the claim's data source. `dataSourceRef` takes precedence; if both fields are set, they are equal. */
 export function namedSource({ dataSource, dataSourceRef }: ClaimSpec): ClaimSpec['dataSourceRef'] {
   return dataSourceRef ?? dataSource;
 }
 
-/** The key of the snapshot or claim that the claim names, if it is one. */
+/** Returns the key of the claim's data source, if that is a snapshot or another claim. */
 export function sourceKey({ metadata: { namespace }, spec = {} }: VolumeClaim): string | undefined {
   const { kind, name, apiGroup = '' } = namedSource(spec) ?? {};
   if (kind === 'VolumeSnapshot' && apiGroup === SNAPSHOT_GROUP) return snapshotKey(namespace, name);
   return kind === 'PersistentVolumeClaim' && apiGroup === '' ? claimKey(namespace, name) : undefined;
 }
 
-/** A text: why no volume can be made of it now. */
+/** Returns the resolved source, or a message that explains why the volume cannot be provisioned from it now. */
 export function dataSourceOf(
   claim: VolumeClaim,
   provisioner: string,
@@ -46,7 +46,7 @@ export function dataSourceOf(
   if (namespace && namespace !== claim.metadata.namespace) {
     return `claim dataSource ${namespace}/${name} is in another namespace, which is not supported`;
   }
-  // Names of CSI drivers are plain domain names.
+  // CSI driver names are plain domain names, so this provisioner is not a CSI driver.
   if (provisioner.includes('/'))
     return `${provisioner} provisions only empty volumes, but the claim has a dataSource`;
   const asked = { key, name, provisioner, table, sizeBytes: sizeOf(claim) };
@@ -77,7 +77,7 @@ function snapshotSource({ key, name, provisioner, table, sizeBytes }: Asked): Da
   if (content!.spec!.driver !== provisioner) {
     return `snapshot ${name} uses driver ${content!.spec!.driver}, but the claim's class uses ${provisioner}`;
   }
-  // The snapshot itself stays until volumes that were to be made of it are made.
+  // Only the content is checked: a deleted snapshot is retained until the pending restores from it finish.
   if (isEnding(content!)) return `snapshot ${name} is currently being deleted`;
   const { snapshotHandle } = content!.status ?? {};
   if (!readyToUse || !snapshotHandle) return `snapshot ${name} is not Ready`;

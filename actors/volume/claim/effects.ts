@@ -1,5 +1,5 @@
-// What a claim does in the world: it asks a volume for itself, and nodes to make one or to make it larger. Each may be
-// repeated without harm; none decides anything.
+// Effects of the PersistentVolumeClaim actor: asks a volume to bind, and asks nodes to provision or expand one. All are
+// idempotent, and the machine makes the decisions.
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
@@ -27,7 +27,7 @@ const bind: PerformEffect<VolumeClaim> = async ({ volume }: { volume: string }, 
     const { capacity, accessModes } = answer;
     return { type: 'claim.bound', volume, capacity, accessModes };
   }
-  // What is looked for next is not what was refused just now.
+  // Catch up, so that the next match does not pick the volume that just refused.
   await catchUp(scope);
   return { type: 'claim.refused', volume, reason: answer.reason };
 };
@@ -54,7 +54,7 @@ const expand: PerformEffect<VolumeClaim> = async ({ volume }: { volume: string }
     object.spec as VolumeSpec;
   const provisioner = object.metadata.annotations?.[PROVISIONED_BY] ?? csi?.driver ?? '';
   const table = storageTableOf(view);
-  // Where a pod has it, the file system can grow, too.
+  // Prefer a node where the volume is attached, since it can also expand the file system.
   const attachedNodes = () => Object.values(table.volume(volume)?.attachments ?? {}).map(({ node }) => node);
   const users = new Set(attachedNodes());
   const able = (isAllowed?: (node: { name: string }) => boolean) =>

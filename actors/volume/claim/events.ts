@@ -1,11 +1,12 @@
-// What a PersistentVolumeClaim hears, beside the kernel's own events. Wire codec and machine event in one.
+// Events of the PersistentVolumeClaim actor, in addition to the kernel's. Each codec defines both the wire format and
+// the machine event.
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 import { ContentSource } from '../../../schemas/protocols/volume.ts';
 
 const quantities = t.record(t.string, t.string);
 
-/** Why a claim has no volume yet, as its Event says it. */
+/** Why a claim is still pending, in the form of an Event. */
 export const Waits = t.type(
   {
     type: t.union([t.literal('Normal'), t.literal('Warning')]),
@@ -16,7 +17,7 @@ export const Waits = t.type(
 );
 export type Waits = t.TypeOf<typeof Waits>;
 
-/** A volume that is to be made, with all that its StorageClass says of it. */
+/** A volume to provision, with the settings from its StorageClass. */
 export const Order = t.intersection(
   [
     t.type({
@@ -40,19 +41,19 @@ export const Order = t.intersection(
 );
 export type Order = t.TypeOf<typeof Order>;
 
-/** This volume seems to be what it asks for: ask it. */
+/** This volume appears to match, so the claim requests to bind it. */
 export const ClaimMatch = t.type({ type: t.literal('claim.match'), volume: t.string }, 'ClaimMatch');
 
-/** There is none: have one made. */
+/** No volume matches, so one must be provisioned. */
 export const ClaimProvision = t.type({ type: t.literal('claim.provision'), order: Order }, 'ClaimProvision');
 
-/** Nothing can be done for it now. */
+/** The claim can be neither bound nor provisioned now. */
 export const ClaimWaits = t.type({ type: t.literal('claim.waits'), waits: Waits }, 'ClaimWaits');
 
-/** It names no class, and there is a default one now. */
+/** Assigns the default StorageClass to a claim that names none. */
 export const ClaimClassed = t.type({ type: t.literal('claim.classed'), name: t.string }, 'ClaimClassed');
 
-/** The volume is its own. */
+/** The volume is bound to the claim. */
 export const ClaimBound = t.type(
   {
     type: t.literal('claim.bound'),
@@ -63,19 +64,19 @@ export const ClaimBound = t.type(
   'ClaimBound',
 );
 
-/** Somebody else has the volume. */
+/** The volume refused to bind, for example because another claim has it. */
 export const ClaimRefused = t.type(
   { type: t.literal('claim.refused'), volume: t.string, reason: t.string },
   'ClaimRefused',
 );
 
-/** A volume was made for it. */
+/** A volume was provisioned for the claim. */
 export const ClaimProvisioned = t.type(
   { type: t.literal('claim.provisioned'), volume: t.string },
   'ClaimProvisioned',
 );
 
-/** None was made, and nothing is left of the attempt. */
+/** Provisioning failed and left nothing behind. */
 export const ClaimUnprovisioned = t.type(
   {
     type: t.literal('claim.unprovisioned'),
@@ -85,37 +86,40 @@ export const ClaimUnprovisioned = t.type(
   'ClaimUnprovisioned',
 );
 
-/** Who was asked makes no such volumes any more, and may have made this one: another one of the driver goes on. */
+/**
+ * The node no longer runs the provisioner but may have created the volume. Another node with the same driver takes
+ * over.
+ */
 export const ClaimPassedOn = t.type(
   { type: t.literal('claim.passedOn'), from: t.string, node: t.string },
   'ClaimPassedOn',
 );
 
-/** The Node of who was asked is not there, and its volumes can be had nowhere else. */
+/** The provisioning node's Node was deleted, and no other node can access its volumes. */
 export const ClaimUnmade = t.type({ type: t.literal('claim.unmade'), node: t.string }, 'ClaimUnmade');
 
-/** Its volume holds this much. */
+/** The volume was expanded to this size. */
 export const ClaimExpanded = t.type(
   { type: t.literal('claim.expanded'), storage: t.string },
   'ClaimExpanded',
 );
 
-/** It is larger, and its files are to get the room when no pod has the volume any more. */
+/** The volume was expanded, but its file system can be resized only after no pod uses it. */
 export const ClaimExpandsLater = t.type({ type: t.literal('claim.expandsLater') }, 'ClaimExpandsLater');
 
-/** It could not be made larger. */
+/** Expansion failed. */
 export const ClaimUnexpanded = t.type(
   { type: t.literal('claim.unexpanded'), message: t.string },
   'ClaimUnexpanded',
 );
 
-/** Its volume is no more. */
+/** The claim has lost its volume. */
 export const ClaimLost = t.type({ type: t.literal('claim.lost'), message: t.string }, 'ClaimLost');
 
-/** Nobody seems to use it: look whether it may go. */
+/** The view shows no pod using the claim, so the claim checks whether it can be removed. */
 export const ClaimLook = t.type({ type: t.literal('claim.look') }, 'ClaimLook');
 
-/** Nobody uses it. */
+/** No pod uses the claim. */
 export const ClaimUnused = t.type({ type: t.literal('claim.unused') }, 'ClaimUnused');
 
 export const ClaimEvent = t.union([
@@ -137,7 +141,7 @@ export const ClaimEvent = t.union([
   ClaimUnused,
 ]);
 
-/** Every event also carries `at`, epoch milliseconds, given by the kernel. */
+/** The kernel adds `at`, in epoch milliseconds, to every event. */
 export type ClaimEvent = { readonly at: number } & (
   | t.TypeOf<typeof ClaimEvent>
   | { readonly type: 'object.created' | 'object.changed' | 'object.deleted' | 'effect.failed' }

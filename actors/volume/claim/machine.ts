@@ -1,6 +1,5 @@
-// The decisions of a PersistentVolumeClaim: it asks for the volume that was found for it, or has one made, and stays
-// until no pod uses it. What there is for it `next.ts` says; one for which there is nothing waits for ever. It never
-// touches the world.
+// State machine of a PersistentVolumeClaim. It binds a matching volume or provisions one, and a deleted claim stays
+// until no pod uses it. `next.ts` chooses the volume; a claim without a match stays pending indefinitely. Pure.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
@@ -16,32 +15,32 @@ import { boundTo, orderedBy, withClass, withoutNode } from './object.ts';
 
 export interface ClaimContext {
   readonly object: VolumeClaim;
-  /** Why it has no volume. */
+  /** Why the claim is pending. */
   readonly waits?: Waits;
-  /** The volume that it asks for. */
+  /** The volume that the claim is binding. */
   readonly asks?: string;
-  /** The volume that is being made for it. */
+  /** The provisioning that is in progress. */
   readonly order?: Order;
-  /** Where its volume could not be made lately: pods that use it go elsewhere. */
+  /** Nodes on which provisioning failed recently. The scheduler places the claim's pods elsewhere. */
   readonly failedOn?: readonly string[];
-  /** What its volume has; undefined before it has one. */
+  /** Capacity and access modes of the bound volume. Undefined before binding. */
   readonly has?: {
     readonly capacity: Readonly<Record<string, string>>;
     readonly accessModes: readonly string[];
   };
-  /** Since when its volume is larger than what the files in it can use while they are in use; epoch milliseconds. */
+  /** Time since which a file system resize has been waiting for pods to release the volume, in epoch milliseconds. */
   readonly waitsForRoomSince?: number;
-  /** Why its volume could not be made larger. */
+  /** The last expansion error. */
   readonly trouble?: string;
-  /** Its volume is no more. */
+  /** True when the claim has lost its volume. */
   readonly isLost?: boolean;
-  /** Failed attempts in a row to get what it asks for. */
+  /** Consecutive failed attempts to provision a volume. */
   readonly attempts: number;
-  /** How often its state has asked for the same again. */
+  /** Number of times that the current state has repeated its effect. */
   readonly repeats: number;
-  /** The repetition at which another node was to go on. */
+  /** The value of `repeats` at which provisioning was last handed over to another node. */
   readonly passedOnAt?: number;
-  /** The Node that was making its volume has been missing since then, each time until this repetition. */
+  /** The provisioning node's Node has been missing from `since` until retry number `repeats`, without interruption. */
   readonly missing?: { readonly since: number; readonly repeats: number };
 }
 
@@ -67,7 +66,7 @@ const failed = <Event>(why: (event: Event) => string) =>
     return `failed to provision volume with StorageClass "${order?.storageClass}": ${why(event)}`;
   });
 
-/** Whoever is bound may find that its volume is no more. */
+/** Transition of a bound claim that has lost its volume. */
 const LOST = {
   target: 'lost',
   actions: [
@@ -80,7 +79,7 @@ const LOST = {
   ],
 } as const;
 
-/** Its volume was made anew, and does not know yet whose it is. */
+/** The volume was recreated without a claim reference, so the claim binds it again. */
 const AGAIN = { target: 'binding', actions: 'ask' } as const;
 
 export const claimMachine = setup({
@@ -94,7 +93,7 @@ export const claimMachine = setup({
     announce: effect<{ fact: string; volume: string }>(),
     protect: assign({ object: ({ context }) => protectedBy(CLAIM_PROTECTION, context.object) }),
     letGo: assign({ object: ({ context, event }) => letGo(CLAIM_PROTECTION, context.object, event.at) }),
-    /** No pod has gone elsewhere: all nodes have their turn again. */
+    /** Also clears `failedOn`: no pod was scheduled to another node, so all nodes are eligible again. */
     keepWhy: assign({ waits: ({ event }) => eventOf(event, 'claim.waits').waits, failedOn: undefined }),
     classify: assign({
       object: ({ context, event }) => withClass(context.object, eventOf(event, 'claim.classed').name),
@@ -153,12 +152,12 @@ export const claimMachine = setup({
       const { reason, message } = eventOf(event, 'claim.waits').waits;
       return reason !== context.waits?.reason || message !== context.waits.message;
     },
-    /** A late answer is about a volume that it asks for no more. */
+    /** Ignores a late reply from a volume that the claim is no longer binding. */
     isAsked: ({ context, event }) => eventOf(event, 'claim.bound', 'claim.refused').volume === context.asks,
-    /** So is one that has had it before. */
+    /** The refusal is for the current volume, and the claim was bound before. */
     isAskedAgain: ({ context, event }) =>
       context.has !== undefined && eventOf(event, 'claim.refused').volume === context.asks,
-    /** A late answer may be that of a node that it asks no more. */
+    /** Ignores a late reply from a node that is no longer the provisioner. */
     isOfMaker: ({ context, event }) => {
       const { node } = eventOf(event, 'claim.unprovisioned', 'claim.unmade');
       return node === context.order?.node;
@@ -166,7 +165,7 @@ export const claimMachine = setup({
     isPassedOnce: ({ context: { order, repeats, passedOnAt }, event }) =>
       eventOf(event, 'claim.passedOn').from === order?.node && passedOnAt !== repeats,
     isFromMaker: ({ context, event }) => eventOf(event, 'claim.passedOn').from === context.order?.node,
-    /** Who deletes the Node of a living machine has it made anew, which takes until its pods have ended. */
+    /** Waits, because the agent of a running machine recreates its deleted Node once its pods have terminated. */
     isLongMissing: ({ context: { order, missing, repeats }, event }) =>
       eventOf(event, 'claim.unmade').node === order?.node &&
       missing?.repeats === repeats - 1 &&
@@ -175,7 +174,7 @@ export const claimMachine = setup({
     isForced: ({ context }) => isEnding(context.object) && !isProtectedBy(CLAIM_PROTECTION, context.object),
     isFirstWait: ({ context }) => context.waitsForRoomSince === undefined,
     isNewTrouble: ({ context, event }) => eventOf(event, 'claim.unexpanded').message !== context.trouble,
-    /** It asks for more than it has. */
+    /** The claim requests more than its current capacity. */
     isTooSmall: ({ context }) => isLarger(context.object.spec!, context.has?.capacity),
   },
   delays: {
@@ -187,7 +186,7 @@ export const claimMachine = setup({
   context: { object: { metadata: {} } as KubeObject, attempts: 0, repeats: 0 },
   initial: 'pending',
   on: {
-    // Whoever takes the finalizer away wants the object gone, whoever uses it.
+    // Removing the finalizer forces the deletion, even if pods use the claim.
     'object.changed': [{ guard: 'isForced', target: '.gone' }, { actions: 'protect' }],
     'object.created': { actions: 'protect' },
     'object.deleted': '.terminating',
@@ -214,7 +213,7 @@ export const claimMachine = setup({
         'claim.classed': { actions: 'classify' },
       },
     },
-    // The volume alone says who has it: another claim may have been there before.
+    // Only the volume decides the binding, since another claim may have requested it first.
     binding: {
       entry: { type: 'bind', params: ({ context }) => ({ volume: context.asks ?? '' }) },
       after: { 5000: { target: 'binding', reenter: true } },
@@ -233,9 +232,9 @@ export const claimMachine = setup({
         ],
       },
     },
-    // The node that was asked first is asked until it says what has become of it: another would make another volume.
-    // So it is when the claim is deleted meanwhile; what was made then goes as the volume of a claim that is gone.
-    // Only a driver that has left it goes on elsewhere: it knows by the name what it has made already.
+    // Retries the same node until it reports an outcome, since another node would create a second volume. This
+    // continues if the claim is deleted meanwhile; the new volume is then reclaimed as usual. Another node takes over
+    // only when the driver has left this node. The driver recognizes an existing volume by its name.
     provisioning: {
       entry: {
         type: 'provision',
@@ -257,7 +256,8 @@ export const claimMachine = setup({
             'ask',
           ],
         },
-        // Two that pass it on to each other do not do so without a pause.
+        // Only one handover per retry takes effect immediately, so that two nodes cannot hand it back and forth in a
+        // tight loop.
         'claim.passedOn': [
           { guard: 'isPassedOnce', target: 'provisioning', reenter: true, actions: 'passOn' },
           { guard: 'isFromMaker', actions: 'passOn' },

@@ -1,5 +1,5 @@
-// The verb `measure` of claims: how much the volume holds now, asked of a node that has it. For people who look;
-// nothing of it is stored.
+// The `measure` verb of claims: asks a node where the volume is attached for its current usage. The result is for
+// display and is not stored.
 import { keyOf } from '../../../messaging/identity.ts';
 import type { MeasureAnswer } from '../../../schemas/protocols/volume.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
@@ -8,10 +8,10 @@ import { notFound } from '../../kernel/api/verbs.ts';
 import type { OwnVerb } from '../../kernel/registry/definition.ts';
 import { storageTableOf } from '../table.ts';
 
-/** Whoever looks waits for it. */
+/** Timeout for the node's reply. It is short, since a user is waiting. */
 const WITHIN_MS = 5_000;
 
-/** Without `usedBytes` when no pod has the volume, or nobody can say. */
+/** The reply has no `usedBytes` when the volume is not attached, or its usage is unknown. */
 export const measureClaim: OwnVerb = async (id, _body, { view, router }): Promise<MeasureAnswer> => {
   await view.freshness.confirm();
   const claim: VolumeClaim | undefined = view.get(keyOf(id))?.record.object;

@@ -1,6 +1,6 @@
-// What is to become of a claim next, as a host sees volumes, classes, pods and nodes: Kubernetes' rules of binding, in
-// its order and words. A volume that names the claim comes before all others, then the smallest that is large enough,
-// then one is made; else the claim waits, for ever if need be. Pure.
+// Computes the next event for a claim from a host's view of volumes, classes, pods and nodes, following Kubernetes'
+// binding rules and messages. A volume that is pre-bound to the claim comes first, then the smallest volume that is
+// large enough, then dynamic provisioning. Otherwise the claim stays pending, indefinitely if necessary. Pure.
 
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
@@ -16,7 +16,7 @@ import type { ClaimEvent, Order, Waits } from './events.ts';
 
 type Told = Omit<Extract<ClaimEvent, { type: `claim.${string}` }>, 'at'>;
 
-/** What the claim is to be told; undefined: nothing. */
+/** Returns the event to send to the claim, or undefined if there is nothing to do. */
 export function nextFor(
   claim: KnownClaim,
   table: StorageTable,
@@ -86,7 +86,7 @@ function forPending(claim: KnownClaim, table: StorageTable, offers: Offers): Tol
   return provisioned(claim, storageClass, table, isDelayed ? node : undefined);
 }
 
-/** A claim that a local directory cannot satisfy keeps waiting for a classless volume. */
+/** A claim that a local directory cannot satisfy keeps waiting for a volume without a class. */
 function needsFallback(spec: ClaimSpec, table: StorageTable): boolean {
   return !spec.selector && spec.volumeMode !== 'Block' && !smallest(spec, table, () => false);
 }
@@ -94,7 +94,7 @@ function needsFallback(spec: ClaimSpec, table: StorageTable): boolean {
 const FIRST_CONSUMER = 'waiting for first consumer to be created before binding';
 const NO_VOLUME = 'no persistent volumes available for this claim and no storage class is set';
 
-/** The user has chosen. */
+/** Handles a claim that names its volume in `spec.volumeName`. */
 function named(claim: KnownClaim, spec: ClaimSpec, table: StorageTable): Told | Waits {
   const name = spec.volumeName!;
   const volume = table.volume(name)?.object;
@@ -130,7 +130,7 @@ function provisioned(
       undefined,
       (one) => isMeant(one.name) && isAllowed(one),
     );
-  // Those on which it has failed have their turn again after all others.
+  // Nodes on which provisioning failed are tried again only after all others.
   const again = () => failedOn.map((name) => able((one) => one === name)).find((one) => one !== undefined);
   const node = able((name) => !failedOn.includes(name)) ?? again();
   if (node === undefined) {
@@ -152,13 +152,13 @@ function provisioned(
   return { type: 'claim.provision', order } as Told;
 }
 
-/** What the volume is to hold; a text: why nobody can make it now. */
+/** Returns the volume's data source, or a message that explains why the volume cannot be provisioned now. */
 export function makeable(claim: VolumeClaim, provisioner: string, table: StorageTable): DataSource | string {
   if (claim.spec?.selector !== undefined) return 'claim Selector is not supported';
   return dataSourceOf(claim, provisioner, table);
 }
 
-/** True when the class allows volumes on the node. */
+/** True when the class's `allowedTopologies` include the node. */
 export function isIn(
   { allowedTopologies = [] }: StorageClass,
   { labels }: Pick<KnownNode, 'labels'>,
@@ -169,7 +169,9 @@ export function isIn(
   );
 }
 
-/** For one that has had a volume: it may be somebody else's, or no more, or there again. */
+/**
+ * Handles a claim that has been bound. Its volume may now belong to another claim, or have been deleted or recreated.
+ */
 function former(claim: KnownClaim, table: StorageTable): Told | undefined {
   const { object, state } = claim;
   const volume = table.volume(object.spec?.volumeName ?? '')?.object;

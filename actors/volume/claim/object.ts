@@ -1,5 +1,5 @@
-// What a claim's own object says once something was found or made for it, in Kubernetes' annotations, and the volume
-// that is made for it. Pure.
+// Updates a claim's spec and Kubernetes annotations during binding and provisioning, and builds the PersistentVolume
+// for a provisioned claim. Pure.
 
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Provisioned } from '../../../schemas/protocols/volume.ts';
@@ -38,18 +38,18 @@ export function orderedBy(claim: VolumeClaim, { provisioner, node, isChosen }: O
   return annotated(claim, { [PROVISIONER]: provisioner, ...(isChosen && { [SELECTED_NODE]: node }) });
 }
 
-/** No volume is made there: the next pod may go anywhere. */
+/** Removes the selected-node annotation after provisioning failed, so that the next pod can use any node. */
 export function withoutNode(claim: VolumeClaim): KubeObject {
   const { [SELECTED_NODE]: _node, ...annotations } = claim.metadata.annotations ?? {};
   return { ...claim, metadata: { ...claim.metadata, annotations } };
 }
 
-/** The name of the volume that is made for a claim: always the same, so that it is made once. */
+/** Returns the name of a claim's provisioned volume. It is deterministic, so the volume is created only once. */
 export function volumeNameFor({ metadata }: KubeObject): string {
   return `pvc-${metadata.uid}`;
 }
 
-/** The volume that was made; `labels`: those of the node that has made it. */
+/** Builds the PersistentVolume for a provisioned volume. `labels` are the labels of the node that provisioned it. */
 export function volumeFor(
   claim: VolumeClaim,
   order: Order,

@@ -1,4 +1,4 @@
-// What a PersistentVolumeClaim depends on, and the offers that keep the claims of one host from racing for a volume.
+// Watches for a PersistentVolumeClaim, and the offers that keep the claims of one host from racing for a volume.
 
 import type { AnyEventObject } from 'xstate';
 import { idOfKey } from '../../../messaging/identity.ts';
@@ -36,7 +36,8 @@ export class Matching {
     this.stop = view.onEach([claimKind.plural], ({ key }) => {
       this.unread.delete(key);
       const { state, object } = this.table.claim(key) ?? {};
-      // Queued without the filter, so that its offer is made in its turn and few are open at once.
+      // Bypasses the reconcile filter, so that the offer is made when the claim is dequeued and few offers are open at
+      // once.
       if (state === 'pending') notify(key);
       if (state === 'binding' || state === 'lost') return;
       const offered = this.offers.end(key);
@@ -44,7 +45,9 @@ export class Matching {
     });
   }
 
-  /** The offer that was made when the reconcile message was sent, if it is still open. */
+  /**
+   * Returns the offer that was made when the reconcile message was sent, if it is still open, or else the next event.
+   */
   offerOrNext(key: string): AnyEventObject | undefined {
     const offer = this.unread.get(key);
     this.unread.delete(key);

@@ -1,9 +1,10 @@
-// The claims of ephemeral volumes: made for one pod, from the template that it carries, and gone when it is. Pure.
+// Builds the claims of generic ephemeral volumes. Each is created from a template in its pod, and is deleted with the
+// pod. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { claimKey, claimsOf } from '../uses.ts';
 
-/** The claim with this key, as the pod has it; undefined when it has no template for it, or is on its way out. */
+/** Returns the pod's claim with this key. Undefined when the pod has no template for it, or is terminating. */
 export function claimFor(pod: KubeObject, key: string): VolumeClaim | undefined {
   const { name, namespace, uid = '', deletionTimestamp } = pod.metadata;
   if (deletionTimestamp !== undefined) return undefined;

@@ -1,6 +1,6 @@
-// Has a volume made for a claim. Whoever was asked is asked until it says what has become of it, since it may have
-// made one; only what certainly has left nothing behind ends the attempt. Where the driver is no more, another node of
-// the same place goes on, whose driver knows by the name what was made.
+// Provisions a volume for a claim. The same provisioner is retried until it reports an outcome, since it may already
+// have created the volume. Only an error that certainly left nothing behind ends the attempt. If the driver has left
+// the node, another node in the same topology takes over, and its driver recognizes an existing volume by its name.
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../messaging/envelope.ts';
@@ -16,14 +16,14 @@ import type { Order } from './events.ts';
 import { isIn } from './next.ts';
 import { volumeFor, volumeNameFor } from './object.ts';
 
-/** One that was asked again so often without saying what has become of it is told of. */
+/** Retries without an outcome after which a warning Event is recorded. */
 const PATIENT = 2;
 
 interface Asked {
   readonly order: Order;
-  /** How often somebody was asked before. */
+  /** Number of retries so far. */
   readonly repeats: number;
-  /** Nobody was, not even by a host that has died since. */
+  /** True when no request has been sent yet, not even by a host that has since crashed. */
   readonly isFirst: boolean;
 }
 
@@ -58,14 +58,17 @@ export const provision: PerformEffect<VolumeClaim> = async ({ order, repeats, is
     const id = { plural: 'persistentvolumes', namespace: '', name };
     await scope.ask(id, { type: 'object.create', body: volume });
   } catch (error) {
-    // Nobody can use what it says that it has made.
+    // The provisioner described a volume that is invalid and cannot be used.
     if (hasCode(error, 'INVALID')) tell(order, error, scope);
     if (!hasCode(error, 'ALREADY_EXISTS')) throw error;
   }
   return { type: 'claim.provisioned', volume: name };
 };
 
-/** Who goes on where the driver or its Node is no more: one with the same driver, which knows what was made. */
+/**
+ * Picks the node that takes over when the driver or its Node is gone. It must run the same driver, which knows the
+ * existing volumes.
+ */
 function elsewhere(
   { node, provisioner, storageClass, place }: Order,
   isUnserved: boolean,
@@ -82,7 +85,7 @@ function elsewhere(
   return known || place === undefined ? undefined : { type: 'claim.unmade', node };
 }
 
-/** With the values of the Secret that the class names. */
+/** Builds the provisioning request, including the data of the Secret that the class names. */
 async function orderFor(
   { provisioner, parameters, mountOptions, from }: Order,
   scope: EffectScope<VolumeClaim>,
@@ -90,7 +93,7 @@ async function orderFor(
   const { object } = scope;
   const { accessModes = [], volumeMode = 'Filesystem', resources } = object.spec!;
   const sizeBytes = bytesOf(resources?.requests?.storage ?? '0');
-  // Those for later, too, are named rightly, or nothing is made.
+  // Validates the references to the Secrets for later operations too, so that nothing is provisioned if one is invalid.
   secretMembers(parameters, object);
   const secrets = await secretsFor(provisionerSecret(parameters, object), scope);
   const asked = { name: volumeNameFor(object), provisioner, parameters, sizeBytes, accessModes, volumeMode };

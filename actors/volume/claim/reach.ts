@@ -1,4 +1,4 @@
-// Which nodes can use a volume that was made, in the words of its PersistentVolume. Pure.
+// Computes the node affinity of a provisioned PersistentVolume. Pure.
 
 import type { Provisioned } from '../../../schemas/protocols/volume.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
@@ -8,7 +8,7 @@ const HOSTNAME = 'kubernetes.io/hostname';
 
 export type Labels = Readonly<Record<string, string>>;
 
-/** `labels`: those of its maker, if that is a node. Undefined: all can. */
+/** `labels` are the provisioner's labels, if it is a node. Returns undefined when all nodes can access the volume. */
 export function reachOf(
   { isOnNode, topology = [] }: Provisioned,
   maker: string,
@@ -16,7 +16,7 @@ export function reachOf(
 ): VolumeSpec['nodeAffinity'] {
   if (!isOnNode && topology.length === 0) return undefined;
   const isLabelled = topology.some((place) => Object.keys(place).every((key) => place[key] === labels[key]));
-  // A node that is not labelled as its driver says can be found by its name alone.
+  // A node that lacks the topology labels that its driver reports can be selected only by its hostname.
   const isAlone = isOnNode || !(isLabelled || isService(maker));
   const places = isAlone ? [{ [HOSTNAME]: labels[HOSTNAME] ?? maker }] : topology;
   const nodeSelectorTerms = places.map((place) => ({

@@ -1,4 +1,4 @@
-// What users see of a claim's state, in Kubernetes' words. Pure.
+// Builds the Kubernetes status of a PersistentVolumeClaim from its actor's state. Pure.
 import { timestamp } from '../../../schemas/time.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import type { ClaimContext } from './machine.ts';

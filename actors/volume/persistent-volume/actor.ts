@@ -1,4 +1,4 @@
-// The PersistentVolume actor: its machine, events, effects and status tied together for the kernel.
+// Defines the PersistentVolume kind from its machine, events, effects and status.
 
 import { volumeKind } from '../../../schemas/volume/persistent-volume.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';

@@ -1,5 +1,5 @@
-// What a claim says about a change of its volume: who clears the claimRef of one that is in use does not give it to
-// somebody else. Kubernetes, too, binds such a volume to its claim again. Reads claims; never changes one.
+// Admission of PersistentVolume updates. Restores the `claimRef` if a client clears it while the claim still uses the
+// volume, so that no other claim can bind it. Kubernetes also rebinds such a volume to its claim.
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import type { Claim } from '../../kernel/registry/admission.ts';
 import { readKept } from '../../kernel/store/kept.ts';
@@ -17,7 +17,7 @@ export const keepClaim: Claim = async ({ before, after, bucket }) => {
   if (claim?.object.metadata.uid !== held.uid) return undefined;
   const { has, asks, order } = claim.actor.context as Partial<ClaimContext>;
   const { spec } = claim.object as VolumeClaim;
-  // It has one, asks for one, or has one made.
+  // The volume that the claim is binding, is bound to, or is provisioning.
   const volumeName = asks ?? (has ? spec?.volumeName : order && volumeNameFor(claim.object));
   return volumeName === after.metadata.name ? { claimRef: held } : undefined;
 };

@@ -1,5 +1,5 @@
-// Which pods have a volume, on which nodes, and whether one more may: Kubernetes' VolumeAttachment and access modes.
-// Pure.
+// Tracks which pods use a volume on which nodes, and whether the access modes allow another. It is the equivalent of
+// Kubernetes' VolumeAttachment. Pure.
 
 import type { VolumeAttach } from '../../../schemas/protocols/volume.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
@@ -9,23 +9,23 @@ export interface Attachment {
   /** `namespace/name`. */
   readonly pod: string;
   readonly isReadOnly: boolean;
-  /** Epoch milliseconds. */
+  /** Time of the attachment, in epoch milliseconds. */
   readonly since?: number;
-  /** Its Node was deleted, and has not given the volume back: the machine may be writing still. */
+  /** The Node was deleted before it detached the volume, so the machine may still be writing. */
   readonly isLost?: boolean;
-  /** So it is with a machine whose name another one has taken. */
+  /** The attachment was lost because another machine took over the node's name. */
   readonly isReplaced?: boolean;
-  /** What the volume's driver calls the machine, if it attaches volumes. */
+  /** The CSI node ID of the machine, if the volume's driver attaches volumes. */
   readonly machine?: string;
 }
 
-/** What the machine of a deleted Node has is given up after this, as in Kubernetes. */
+/** Time after which a volume is force-detached from a deleted Node, as in Kubernetes. */
 export const DETACH_WITHIN_MS = 360_000;
 
-/** By the uid of the pod. */
+/** Attachments by pod UID. */
 export type Attachments = Readonly<Record<string, Attachment>>;
 
-/** Why the pod may not have it; undefined when it may. One that has it already has it still. */
+/** Returns why the pod may not attach the volume, or undefined if it may. The pod's own attachment is ignored. */
 export function refusalOf(
   { accessModes = [] }: VolumeSpec,
   attachments: Attachments,
@@ -51,7 +51,7 @@ export function refusalOf(
   return `Multi-Attach error: volume is already used by pod(s) ${pods.join(', ')}${lostWords(elsewhere)}`;
 }
 
-/** Nodes without their machines that have not given it back. */
+/** Returns the deleted or replaced nodes that have not detached the volume. */
 export function lostNodes(attachments: Attachments): readonly string[] {
   const lost = Object.values(attachments).filter(({ isLost }) => isLost);
   return [...new Set(lost.map(({ node }) => node))];
@@ -76,7 +76,7 @@ export function attached(
   return { ...attachments, [pod.uid]: attachment };
 }
 
-/** Of some it is known by now whether their Nodes were deleted. */
+/** Sets the lost and replaced flags on the selected attachments. */
 export function marked(
   attachments: Attachments,
   isMeant: (uid: string, attachment: Attachment) => boolean,
@@ -87,12 +87,12 @@ export function marked(
   );
 }
 
-/** What drivers call the machines of these attachments. */
+/** Returns the CSI node IDs of these attachments. */
 export function machinesOf(attachments: Attachments): string[] {
   return Object.values(attachments).flatMap(({ machine }) => machine ?? []);
 }
 
-/** What is left when these are given up. */
+/** Returns the attachments without the selected ones. */
 export function without(
   attachments: Attachments,
   isGivenUp: (uid: string, attachment: Attachment) => boolean,

@@ -1,5 +1,5 @@
-// What a PersistentVolume does in the world: it asks the store about its claim, and a node to remove what it stands
-// for. Each may be repeated without harm; none decides anything.
+// Effects of the PersistentVolume actor: reads its claim from the store, and asks a provisioner to delete the backing
+// storage. All are idempotent, and the machine makes the decisions.
 
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { keyOf } from '../../../messaging/identity.ts';
@@ -29,7 +29,7 @@ const verify: PerformEffect = async (_params, scope) => {
   return { type: last && isUntouched(last, scope.object) ? 'volume.unwanted' : 'volume.released' };
 };
 
-/** A claim that is gone, as it was in the end; undefined when that is kept no more. */
+/** Returns the last stored version of a deleted claim, or undefined if the history no longer has it. */
 async function lastOf(
   bucket: Bucket,
   key: string,
@@ -45,7 +45,7 @@ const remove: PerformEffect = async (params: { lostMachines: readonly string[] }
   const { name, annotations = {} } = scope.object.metadata;
   const { local, hostPath, nfs, csi, nodeAffinity } = specOf(scope.object);
   const provisioner = annotations[PROVISIONED_BY];
-  // What a user has brought is the user's to remove, also where a driver could.
+  // A statically provisioned volume is left for the user to delete, even if a driver could delete it.
   if (provisioner === undefined) {
     const why = 'no deletable volume plugin matched';
     return {

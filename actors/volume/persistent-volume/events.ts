@@ -1,9 +1,10 @@
-// What a PersistentVolume hears, beside the kernel's own events. Wire codec and machine event in one.
+// Events of the PersistentVolume actor, in addition to the kernel's. Each codec defines both the wire format and the
+// machine event.
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 import { VolumeAttach, VolumeDetach } from '../../../schemas/protocols/volume.ts';
 
-/** A claim asks for the volume: the volume alone says who has it. */
+/** A claim requests to bind the volume. Only the volume decides the binding. */
 export const VolumeClaimed = t.type(
   {
     type: t.literal('volume.claim'),
@@ -26,25 +27,25 @@ export const VolumeClaimAnswer = t.union(
 );
 export type VolumeClaimAnswer = t.TypeOf<typeof VolumeClaimAnswer>;
 
-/** Its claim seems to be gone: look. */
+/** The view shows the claim as deleted, so the volume verifies that in the store. */
 export const VolumeLook = t.type({ type: t.literal('volume.look') }, 'VolumeLook');
 
-/** Its claim is there after all. */
+/** The claim still exists. */
 export const VolumeKept = t.type({ type: t.literal('volume.kept') }, 'VolumeKept');
 
-/** Its claim has another volume, or went without one: a late question has reached this one. */
+/** The volume was bound by a late request: its claim has another volume, or was deleted while still unbound. */
 export const VolumeUnwanted = t.type({ type: t.literal('volume.unwanted') }, 'VolumeUnwanted');
 
-/** Its claim is gone. */
+/** The claim was deleted. */
 export const VolumeReleased = t.type({ type: t.literal('volume.released') }, 'VolumeReleased');
 
-/** What it stood for is removed. */
+/** The backing storage was deleted. */
 export const VolumeRemoved = t.type({ type: t.literal('volume.removed') }, 'VolumeRemoved');
 
-/** It could not be removed. */
+/** The backing storage could not be deleted. */
 export const VolumeStuck = t.type({ type: t.literal('volume.stuck'), message: t.string }, 'VolumeStuck');
 
-/** It holds more. */
+/** The volume was expanded. */
 export const VolumeGrown = t.intersection(
   [
     t.type({ type: t.literal('volume.grown'), sizeBytes: t.number }),
@@ -53,13 +54,13 @@ export const VolumeGrown = t.intersection(
   'VolumeGrown',
 );
 
-/** These Nodes were deleted. Their machines may live, and write, until they give the volume back. */
+/** These Nodes were deleted. Their machines may still be running and writing until they detach the volume. */
 export const VolumeNodesDeleted = t.type(
   { type: t.literal('volume.nodesDeleted'), nodes: t.array(t.string) },
   'VolumeNodesDeleted',
 );
 
-/** So may the machine that was this Node before another one took its name. */
+/** Another machine took over this Node's name. The previous machine may still be writing. */
 export const VolumeNodeReplaced = t.type(
   {
     type: t.literal('volume.nodeReplaced'),
@@ -69,13 +70,13 @@ export const VolumeNodeReplaced = t.type(
   'VolumeNodeReplaced',
 );
 
-/** The Node of these pods was made again, and they are on it still. */
+/** The Node of these pods was recreated, and the pods still run on it. */
 export const VolumeNodesBack = t.type(
   { type: t.literal('volume.nodesBack'), pods: meta(t.array(t.string), 'Their uids.') },
   'VolumeNodesBack',
 );
 
-/** These nodes are declared out of service: nobody writes there any more. */
+/** These nodes are marked out of service, so they no longer write to the volume. */
 export const VolumeNodesGone = t.type(
   { type: t.literal('volume.nodesGone'), nodes: t.array(t.string) },
   'VolumeNodesGone',
@@ -98,7 +99,7 @@ export const VolumeEvent = t.union([
   VolumeNodesGone,
 ]);
 
-/** Every event also carries `at`, epoch milliseconds, given by the kernel. */
+/** The kernel adds `at`, in epoch milliseconds, to every event. */
 export type VolumeEvent = { readonly at: number } & (
   | t.TypeOf<typeof VolumeEvent>
   | { readonly type: 'object.created' | 'object.changed' | 'object.deleted' | 'effect.failed' | 'detach.due' }

@@ -1,5 +1,5 @@
-// The decisions of a PersistentVolume: it gives itself to one claim, to as many pods as its access modes allow, and
-// when its claim is gone keeps its data or has it removed. It never touches the world.
+// State machine of a PersistentVolume. It binds to one claim and attaches to as many pods as its access modes allow.
+// When its claim is deleted, it retains or deletes its data according to the reclaim policy. Pure.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
@@ -28,17 +28,17 @@ import { boundTo, expandedTo, PROVISIONED_BY, specOf, withoutClaim } from './obj
 export interface VolumeContext {
   readonly object: PersistentVolume;
   readonly attachments: Attachments;
-  /** Given up with the volume, which their driver may think to be there still; in the driver's words. */
+  /** CSI node IDs of force-detached machines, on which the driver may still consider the volume attached. */
   readonly lostMachines?: readonly string[];
-  /** Failed attempts in a row to remove it. */
+  /** Consecutive failed attempts to delete the backing storage. */
   readonly attempts: number;
-  /** Why it could not be removed. */
+  /** The last deletion error. */
   readonly trouble?: string;
 }
 
 type Event<Type extends VolumeEvent['type']> = Extract<VolumeEvent, { type: Type }>;
 
-/** Why a claim cannot have the volume; undefined when it can, or has it. */
+/** Returns why the claim cannot bind the volume, or undefined if it can or is already bound. */
 export function refusalFor(volume: KubeObject, { claim, spec }: Event<'volume.claim'>): string | undefined {
   const { claimRef } = specOf(volume);
   const isNamed = claimRef?.namespace === claim.namespace && claimRef.name === claim.name;
@@ -52,7 +52,7 @@ export function refusalFor(volume: KubeObject, { claim, spec }: Event<'volume.cl
 
 const isProvisioned = ({ metadata }: KubeObject) => metadata.annotations?.[PROVISIONED_BY] !== undefined;
 
-/** Without these attachments. A machine that has it for another pod is not lost. */
+/** Removes the selected attachments. A machine that still has the volume for another pod does not count as lost. */
 function givenUp(context: VolumeContext, isMeant: (one: Attachment) => boolean) {
   const attachments = without(context.attachments, (_pod, one) => isMeant(one));
   const machines = [...(context.lostMachines ?? []), ...machinesOf(context.attachments)];
@@ -112,7 +112,7 @@ export const volumeMachine = setup({
       const { nodes } = eventOf(event, 'volume.nodesGone');
       return givenUp(context, ({ node }) => nodes.includes(node));
     }),
-    /** Begun anew with each Node: the machine that was lost last has its time, too. */
+    /** Restarts the force-detach timer for each lost Node, so that the last one also gets the full period. */
     loseNodes: enqueueActions(({ context, event, enqueue }) => {
       const lost = eventOf(event, 'volume.nodesDeleted', 'volume.nodeReplaced');
       const isReplaced = lost.type === 'volume.nodeReplaced';
@@ -144,7 +144,7 @@ export const volumeMachine = setup({
     hasLost: ({ context }) => lostNodes(context.attachments).length > 0,
     hasClaim: ({ context }) => Boolean(specOf(context.object).claimRef?.uid),
     isFree: ({ context: { object } }) => !specOf(object).claimRef?.uid && !isEnding(object),
-    /** Nobody's any more, and on its way out. */
+    /** The volume has no claim and is terminating. */
     isAbandoned: ({ context: { object } }) => !specOf(object).claimRef?.uid && isEnding(object),
     isProvisioned: ({ context }) => isProvisioned(context.object),
     mayHave: ({ context, event }) => refusalFor(context.object, eventOf(event, 'volume.claim')) === undefined,
@@ -154,13 +154,13 @@ export const volumeMachine = setup({
       const { node, uid } = eventOf(event, 'volume.detach');
       return context.attachments[uid]?.node === node;
     },
-    /** Its data is to go with it, and nobody uses it any more. */
+    /** The reclaim policy is Delete, and the volume is not attached. */
     isToRemove: ({ context: { object, attachments } }) =>
       specOf(object).persistentVolumeReclaimPolicy === 'Delete' && Object.keys(attachments).length === 0,
     isToKeep: ({ context }) => specOf(context.object).persistentVolumeReclaimPolicy !== 'Delete',
     isLeaving: ({ context: { object } }) =>
       isEnding(object) && specOf(object).persistentVolumeReclaimPolicy !== 'Delete',
-    /** Nobody can remove what a user has made, and the user wants the object gone. */
+    /** The user deleted a statically provisioned volume, whose backing storage no provisioner can delete. */
     isLeftAlone: ({ context: { object, trouble } }) =>
       isEnding(object) && trouble !== undefined && !isProvisioned(object),
     isForced: ({ context }) => isEnding(context.object) && !isProtectedBy(VOLUME_PROTECTION, context.object),
@@ -172,7 +172,7 @@ export const volumeMachine = setup({
   context: { object: { metadata: {} } as KubeObject, attachments: {}, attempts: 0 },
   initial: 'available',
   on: {
-    // Whoever takes the finalizer away wants the object gone, whatever becomes of what it stands for.
+    // Removing the finalizer forces the deletion, even if the backing storage remains.
     'object.changed': [{ guard: 'isForced', target: '.gone' }, { actions: 'protect' }],
     'object.created': { actions: 'protect' },
     'object.deleted': { actions: 'protect' },
@@ -195,7 +195,7 @@ export const volumeMachine = setup({
       ],
       on: {
         'volume.claim': { guard: 'mayHave', target: 'bound', actions: 'bind' },
-        // What somebody else has made is not removed with an object that nobody has claimed.
+        // Deleting an unclaimed volume reclaims its storage only if it was dynamically provisioned.
         'object.deleted': [{ guard: 'isProvisioned', target: 'released' }, { target: 'gone' }],
       },
     },
@@ -211,7 +211,7 @@ export const volumeMachine = setup({
         'volume.grown': { actions: 'grow' },
       },
     },
-    // What this host sees may be behind: data goes only when the store itself says that the claim is gone.
+    // The view may lag, so data is deleted only after the store confirms that the claim is gone.
     verifying: {
       entry: 'verify',
       after: { 5000: { target: 'verifying', reenter: true } },

@@ -1,4 +1,4 @@
-// What a volume is to be told, as a host sees its claim and the nodes where it is attached. Pure.
+// Computes the next event for a volume from a host's view of its claim and of the nodes where it is attached. Pure.
 import type { KnownVolume, StorageTable } from '../table.ts';
 import { claimKey } from '../uses.ts';
 import type { Attachment } from './attachments.ts';
@@ -7,7 +7,7 @@ import { isElsewhere } from './object.ts';
 
 type Told = Omit<Extract<VolumeEvent, { type: 'volume.look' | `volume.node${string}` }>, 'at'>;
 
-/** Undefined when there is nothing to tell. */
+/** Returns undefined when there is nothing to do. */
 export function nextForVolume(volume: KnownVolume, table: StorageTable): Told | undefined {
   const { claimRef } = volume.object.spec ?? {};
   const key = claimKey(claimRef?.namespace, claimRef?.name);
@@ -27,7 +27,7 @@ function ofNodes({ attachments }: KnownVolume, table: StorageTable, claim: strin
   if (out.length > 0) return { type: 'volume.nodesGone', nodes: out } as Told;
   const deleted = nodesWhere(({ node, isLost }) => !isLost && !table.node(node));
   if (deleted.length > 0) return { type: 'volume.nodesDeleted', nodes: deleted } as Told;
-  // Another machine may be the Node now: only pods that are there still say that it is the same.
+  // Another machine may have taken over the Node. Only a pod that still exists there shows that it is the same machine.
   const isThere = (uid: string, node: string) =>
     table.node(node) !== undefined &&
     table.usersOf(claim).some((pod) => pod.uid === uid && pod.node === node);

@@ -1,4 +1,4 @@
-// What the object of a PersistentVolume says of its claim and of who made it, in Kubernetes' annotations. Pure.
+// Reads and updates a PersistentVolume's claim reference, capacity and Kubernetes annotations. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import { formatBytes } from '../../../schemas/quantity.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
@@ -28,14 +28,17 @@ export function withoutClaim(volume: KubeObject): KubeObject {
   return { ...volume, metadata: { ...volume.metadata, annotations }, spec };
 }
 
-/** The claim has another volume. One that a user has kept for it is left to the user. */
+/**
+ * True when the claim is bound to another volume. A volume that a user pre-bound to the claim is left for the user to
+ * release.
+ */
 export function isElsewhere(claim: ClaimSpec | undefined, { metadata }: KubeObject): boolean {
   const { [BOUND_BY_CONTROLLER]: isOurs, [PROVISIONED_BY]: isMade } = metadata.annotations ?? {};
   const isMeant = !claim?.volumeName || claim.volumeName === metadata.name;
   return !isMeant && (isOurs ?? isMade) !== undefined;
 }
 
-/** The claim went before it heard that it had the volume: no pod can have used it. */
+/** True when the claim was deleted before it recorded the binding, so no pod can have used the volume. */
 export function isUntouched({ spec }: VolumeClaim, { metadata }: KubeObject): boolean {
   return spec?.volumeName !== metadata.name && metadata.annotations?.[BOUND_BY_CONTROLLER] !== undefined;
 }

@@ -1,4 +1,4 @@
-// What a PersistentVolume depends on: its claim, and the pods and nodes that have it attached.
+// Watches for a PersistentVolume: its claim, and the pods and nodes that have it attached.
 import { idOfKey } from '../../../messaging/identity.ts';
 import { nodeKind } from '../../../schemas/node.ts';
 import type { KubeObject } from '../../../schemas/object.ts';

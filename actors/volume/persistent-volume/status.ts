@@ -1,4 +1,4 @@
-// What users see of a PersistentVolume's state, and what those who ask it are told. Pure.
+// Builds the status of a PersistentVolume, and its replies to bind and attach requests. Pure.
 import type { AnyEventObject } from 'xstate';
 import type { AttachAnswer, VolumeAttach } from '../../../schemas/protocols/volume.ts';
 import type { State } from '../../kernel/activation/step.ts';
@@ -20,10 +20,10 @@ export function volumeStatus({ value, context }: State): Record<string, unknown>
   return { phase: PHASES[String(value)] ?? 'Released' };
 }
 
-/** `after`: the context once the event was heard. */
+/** `after` is the context after the event was processed. */
 export function answerOfVolume(event: AnyEventObject, { object, actor }: ActorRecord, after: VolumeContext) {
   if (event.type === 'volume.claim') {
-    // One that is given up may name its former claim still.
+    // A released volume may still refer to its previous claim.
     const isGivenUp = !Object.hasOwn(PHASES, String(actor.value));
     return claimAnswer(
       event as Extract<VolumeEvent, { type: 'volume.claim' }>,

@@ -1,4 +1,4 @@
-// The VolumeSnapshotContent actor: its machine, events, effects and status tied together for the kernel.
+// Defines the VolumeSnapshotContent kind from its machine, events, effects and status.
 
 import { snapshotContentKind } from '../../../schemas/volume/snapshot-content.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';

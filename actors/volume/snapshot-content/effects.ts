@@ -1,5 +1,5 @@
-// What a VolumeSnapshotContent does in the world: it asks a node that serves its driver to take the snapshot and to
-// remove it, and the store about its VolumeSnapshot. Each may be repeated without harm; none decides anything.
+// Effects of the VolumeSnapshotContent actor: asks a node that runs its driver to create or delete the snapshot, and
+// reads its VolumeSnapshot from the store. All are idempotent, and the machine makes the decisions.
 import { asTroupeError } from '../../../messaging/envelope.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
@@ -14,10 +14,10 @@ import { driverNameFor, managerOf, parametersOf } from '../snapshot/object.ts';
 import { storageTableOf } from '../table.ts';
 import { specOf } from './machine.ts';
 
-/** One that was asked again so often without saying what has become of it is told of. */
+/** Retries without an outcome after which the error is reported. */
 const PATIENT = 2;
 
-/** Who can be asked; undefined: nobody now. */
+/** Returns a node or service that runs the driver, or undefined if none is available. */
 function makerOf({ object, view, uid }: EffectScope<SnapshotContent>): string | undefined {
   const manager = managerOf(object);
   const isAllowed = ({ name }: { name: string }) => manager === undefined || name === manager;
@@ -30,7 +30,7 @@ const take: PerformEffect<SnapshotContent> = async ({ repeats }: { repeats: numb
   const { object } = scope;
   const { driver, source } = specOf(object);
   const maker = makerOf(scope);
-  // What was asked for before may be there.
+  // On a retry the failure is not final, since an earlier request may have created the snapshot.
   const failed = (message: string) => ({
     type: repeats === 0 ? 'content.refused' : 'content.stuck',
     message,

@@ -1,7 +1,8 @@
-// What a VolumeSnapshotContent hears, beside the kernel's own events. Wire codec and machine event in one.
+// Events of the VolumeSnapshotContent actor, in addition to the kernel's. Each codec defines both the wire format and
+// the machine event.
 import * as t from 'io-ts';
 
-/** A VolumeSnapshot asks for the content: the content alone says who has it. */
+/** A VolumeSnapshot requests to bind the content. Only the content decides the binding. */
 export const ContentClaimed = t.type(
   {
     type: t.literal('content.claim'),
@@ -16,7 +17,7 @@ export const ContentClaimAnswer = t.union(
 );
 export type ContentClaimAnswer = t.TypeOf<typeof ContentClaimAnswer>;
 
-/** What the driver says of the snapshot. */
+/** The snapshot's status, as reported by the driver. */
 export const ContentTaken = t.intersection(
   [
     t.type({ type: t.literal('content.taken'), handle: t.string, isReady: t.boolean }),
@@ -25,25 +26,25 @@ export const ContentTaken = t.intersection(
   'ContentTaken',
 );
 
-/** The driver has refused, and nothing is left of the attempt. */
+/** The driver rejected the request, and the attempt left nothing behind. */
 export const ContentRefused = t.type(
   { type: t.literal('content.refused'), message: t.string },
   'ContentRefused',
 );
 
-/** Nobody says what has become of it, or it cannot be removed. */
+/** The outcome of the request is unknown, or the snapshot could not be deleted. */
 export const ContentStuck = t.type({ type: t.literal('content.stuck'), message: t.string }, 'ContentStuck');
 
-/** Its VolumeSnapshot seems to be gone: look. */
+/** The view shows the VolumeSnapshot as deleted, so the content verifies that in the store. */
 export const ContentLook = t.type({ type: t.literal('content.look') }, 'ContentLook');
 
-/** Its VolumeSnapshot is there. */
+/** The VolumeSnapshot still exists. */
 export const ContentKept = t.type({ type: t.literal('content.kept') }, 'ContentKept');
 
-/** No VolumeSnapshot has it any more. */
+/** No VolumeSnapshot is bound to the content any more. */
 export const ContentFree = t.type({ type: t.literal('content.free') }, 'ContentFree');
 
-/** The driver has removed the snapshot. */
+/** The driver has deleted the snapshot. */
 export const ContentRemoved = t.type({ type: t.literal('content.removed') }, 'ContentRemoved');
 
 export const ContentEvent = t.union([
@@ -57,7 +58,7 @@ export const ContentEvent = t.union([
   ContentRemoved,
 ]);
 
-/** Every event also carries `at`, epoch milliseconds, given by the kernel. */
+/** The kernel adds `at`, in epoch milliseconds, to every event. */
 export type ContentEvent = { readonly at: number } & (
   | t.TypeOf<typeof ContentEvent>
   | { readonly type: 'object.created' | 'object.changed' | 'object.deleted' | 'effect.failed' }

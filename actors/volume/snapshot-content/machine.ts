@@ -1,5 +1,5 @@
-// The decisions of a VolumeSnapshotContent: it has the driver take the snapshot, waits until volumes can be made of
-// it, and has it removed when no VolumeSnapshot has it any more, unless it is to be kept. It never touches the world.
+// State machine of a VolumeSnapshotContent. It asks the driver to create the snapshot and waits until it is ready to
+// use. When its VolumeSnapshot is gone, it deletes the snapshot unless the deletion policy is Retain. Pure.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
@@ -14,24 +14,24 @@ type Event<Type extends ContentEvent['type']> = Extract<ContentEvent, { type: Ty
 
 export interface ContentContext {
   readonly object: SnapshotContent;
-  /** What the driver says of it. */
+  /** The snapshot's status, as reported by the driver. */
   readonly taken?: Omit<Event<'content.taken'>, 'type' | 'at'>;
-  /** What went wrong last. */
+  /** The most recent error. */
   readonly error?: { readonly message: string; readonly time: string };
-  /** Refusals in a row. */
+  /** Consecutive rejected attempts. */
   readonly attempts: number;
-  /** How often its state has asked for the same again. */
+  /** Number of times that the current state has repeated its effect. */
   readonly repeats: number;
 }
 
 export const specOf = ({ spec }: SnapshotContent) => spec!;
 
-/** The driver's name for the snapshot; undefined: there may be none. */
+/** Returns the driver's snapshot handle, or undefined if none is known yet. */
 export function handleOf({ object, taken }: Pick<ContentContext, 'object' | 'taken'>): string | undefined {
   return taken?.handle ?? specOf(object).source.snapshotHandle;
 }
 
-/** Why a VolumeSnapshot cannot have it; undefined when it can, or has it. */
+/** Returns why the VolumeSnapshot cannot bind the content, or undefined if it can or is already bound. */
 export function refusalFor(
   content: SnapshotContent,
   { snapshot }: Event<'content.claim'>,
@@ -55,7 +55,7 @@ const says = (reason: string, what: string) =>
     }),
   }) as const;
 const UNTAKEN = [says('SnapshotCreationFailed', 'Failed to create snapshot'), 'stumble'] as const;
-/** Said once, not with each attempt. */
+/** Records each distinct error once, not on every retry. */
 const STILL_UNTAKEN = { guard: 'isNewTrouble', actions: UNTAKEN } as const;
 
 export const contentMachine = setup({
@@ -110,14 +110,14 @@ export const contentMachine = setup({
   context: { object: { metadata: {} } as SnapshotContent, attempts: 0, repeats: 0 },
   initial: 'taking',
   on: {
-    // Whoever takes the finalizer away wants the object gone, whatever becomes of what it stands for.
+    // Removing the finalizer forces the deletion, even if the snapshot remains in the storage backend.
     'object.changed': [{ guard: 'isForced', target: '.gone' }, { actions: 'protect' }],
     'object.created': { actions: 'protect' },
     'content.claim': { guard: 'mayHave', actions: 'bind' },
   },
   states: {
-    // The driver is asked until it says what has become of it, also when the object is deleted meanwhile: what it has
-    // taken is removed then.
+    // Retries the driver until it reports an outcome, even if the object is deleted meanwhile. A snapshot that was
+    // created is then deleted.
     taking: {
       entry: { type: 'take', params: ({ context }) => ({ repeats: context.repeats }) },
       after: { again: { target: 'taking', reenter: true, actions: 'repeat' } },
@@ -156,7 +156,7 @@ export const contentMachine = setup({
         'content.stuck': STILL_UNTAKEN,
       },
     },
-    // What this host sees may be behind: a snapshot goes only when the store itself says that nobody has it.
+    // The view may lag, so the snapshot is deleted only after the store confirms that its VolumeSnapshot is gone.
     verifying: {
       entry: 'verify',
       after: { 5000: { target: 'verifying', reenter: true } },

@@ -1,4 +1,4 @@
-// What users see of a VolumeSnapshotContent's state, and what a VolumeSnapshot that asks for it is told. Pure.
+// Builds the status of a VolumeSnapshotContent, and its reply to a bind request. Pure.
 
 import type { AnyEventObject } from 'xstate';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
@@ -21,7 +21,7 @@ export function contentStatus({ context }: State): Record<string, unknown> {
   };
 }
 
-/** `after`: the context once the event was heard. */
+/** `after` is the context after the event was processed. */
 export function answerOfContent(event: AnyEventObject, record: ActorRecord, after: ContentContext) {
   if (event.type !== 'content.claim') return undefined;
   const { object } = record as ActorRecord<SnapshotContent>;

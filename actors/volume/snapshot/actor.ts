@@ -1,4 +1,4 @@
-// The VolumeSnapshot actor: its machine, events, effects and status tied together for the kernel.
+// Defines the VolumeSnapshot kind from its machine, events, effects and status.
 
 import { snapshotKind } from '../../../schemas/volume/snapshot.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';

@@ -1,5 +1,5 @@
-// What a VolumeSnapshot does in the world: it has its content stored, or asks the one it names, and removes it in the
-// end. Each may be repeated without harm; none decides anything.
+// Effects of the VolumeSnapshot actor: creates its content or binds the content that it names, and deletes the content
+// on deletion. All are idempotent, and the machine makes the decisions.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
@@ -35,7 +35,7 @@ const bind: PerformEffect<VolumeSnapshot> = async (
   } catch (error) {
     if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) return undefined;
     if (hasCode(error, 'INVALID', 'NOT_FOUND')) return refused(error.message);
-    // Its name is nobody else's.
+    // The content's name is unique to this snapshot, so an earlier attempt created it.
     if (!hasCode(error, 'ALREADY_EXISTS')) throw error;
   }
   return { type: 'snapshot.bound', content };

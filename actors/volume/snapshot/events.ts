@@ -1,9 +1,10 @@
-// What a VolumeSnapshot hears, beside the kernel's own events. Wire codec and machine event in one.
+// Events of the VolumeSnapshot actor, in addition to the kernel's. Each codec defines both the wire format and the
+// machine event.
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 import { Waits } from '../claim/events.ts';
 
-/** How one is to be taken, with all that its class says of it. */
+/** A snapshot to create, with the settings from its VolumeSnapshotClass. */
 export const SnapshotOrder = t.intersection(
   [
     t.type({
@@ -20,7 +21,7 @@ export const SnapshotOrder = t.intersection(
 );
 export type SnapshotOrder = t.TypeOf<typeof SnapshotOrder>;
 
-/** What its content says of itself. */
+/** The status of the snapshot's content. */
 export const Seen = t.partial(
   {
     readyToUse: t.boolean,
@@ -32,46 +33,46 @@ export const Seen = t.partial(
 );
 export type Seen = t.TypeOf<typeof Seen>;
 
-/** Nothing can be done for it now. */
+/** The snapshot can be neither created nor bound now. */
 export const SnapshotWaits = t.type({ type: t.literal('snapshot.waits'), waits: Waits }, 'SnapshotWaits');
 
-/** It names no class, and its driver has a default one. */
+/** Assigns the driver's default class to a snapshot that names none. */
 export const SnapshotClassed = t.type(
   { type: t.literal('snapshot.classed'), name: t.string },
   'SnapshotClassed',
 );
 
-/** There is a volume to take it of. */
+/** The source volume is available, so the snapshot can be created. */
 export const SnapshotTake = t.type(
   { type: t.literal('snapshot.take'), order: SnapshotOrder },
   'SnapshotTake',
 );
 
-/** The content that it names is kept for it: ask it. */
+/** The named content is reserved for this snapshot, so the snapshot requests to bind it. */
 export const SnapshotMatch = t.type(
   { type: t.literal('snapshot.match'), content: t.string },
   'SnapshotMatch',
 );
 
-/** The content is its own. */
+/** The content is bound to the snapshot. */
 export const SnapshotBound = t.type(
   { type: t.literal('snapshot.bound'), content: t.string },
   'SnapshotBound',
 );
 
-/** It has none yet, and nothing is left of the attempt. */
+/** Creating or binding the content failed and left nothing behind. */
 export const SnapshotRefused = t.type(
   { type: t.literal('snapshot.refused'), message: t.string },
   'SnapshotRefused',
 );
 
-/** Its content has something new to say. */
+/** The content's status changed. */
 export const SnapshotSeen = t.type({ type: t.literal('snapshot.seen'), seen: Seen }, 'SnapshotSeen');
 
-/** Nobody seems to need it: look whether it may go. */
+/** The view shows nothing that needs the snapshot, so it checks whether it can be removed. */
 export const SnapshotLook = t.type({ type: t.literal('snapshot.look') }, 'SnapshotLook');
 
-/** Nothing of it is left that has to go with it. */
+/** No content remains that must be deleted with the snapshot. */
 export const SnapshotFree = t.type({ type: t.literal('snapshot.free') }, 'SnapshotFree');
 
 export const SnapshotEvent = t.union([
@@ -86,7 +87,7 @@ export const SnapshotEvent = t.union([
   SnapshotFree,
 ]);
 
-/** Every event also carries `at`, epoch milliseconds, given by the kernel. */
+/** The kernel adds `at`, in epoch milliseconds, to every event. */
 export type SnapshotEvent = { readonly at: number } & (
   | t.TypeOf<typeof SnapshotEvent>
   | { readonly type: 'object.created' | 'object.changed' | 'object.deleted' | 'effect.failed' }

@@ -1,6 +1,5 @@
-// The decisions of a VolumeSnapshot: it has a content made for it, or asks for the one it names, shows what that says,
-// and takes it along when it goes, if its class says so. What there is for it `next.ts` says. It never touches the
-// world.
+// State machine of a VolumeSnapshot. It creates a content or binds the one that it names, mirrors the content's status,
+// and deletes the content on deletion if the deletion policy is Delete. `next.ts` computes its events. Pure.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';
@@ -15,16 +14,16 @@ import { contentNameFor } from './object.ts';
 
 export interface SnapshotContext {
   readonly object: VolumeSnapshot;
-  /** Why it has no content. */
+  /** Why the snapshot is pending. */
   readonly waits?: Waits;
-  /** When it began to wait for that. */
+  /** Time at which `waits` was last set, in RFC 3339. */
   readonly since?: string;
-  /** The content that it asks for, or has made. */
+  /** The content that the snapshot is binding or creating. */
   readonly asks?: { readonly content: string; readonly order?: SnapshotOrder };
-  /** The content that it has. */
+  /** Name of the bound content. */
   readonly content?: string;
   readonly seen?: Seen;
-  /** How often its state has asked for the same again. */
+  /** Number of times that the current state has repeated its effect. */
   readonly repeats: number;
 }
 
@@ -88,7 +87,7 @@ export const snapshotMachine = setup({
   context: { object: { metadata: {} } as VolumeSnapshot, repeats: 0 },
   initial: 'pending',
   on: {
-    // Whoever takes the finalizer away wants the object gone, whatever is made of it just now.
+    // Removing the finalizer forces the deletion, even if a volume is being restored from the snapshot.
     'object.changed': [{ guard: 'isForced', target: '.gone' }, { actions: 'protect' }],
     'object.created': { actions: 'protect' },
     'object.deleted': '.terminating',
@@ -109,7 +108,7 @@ export const snapshotMachine = setup({
         'snapshot.match': { target: 'binding', actions: 'ask' },
       },
     },
-    // Of one that goes meanwhile the content finds out by itself, and goes, too.
+    // If the snapshot is deleted meanwhile, the content detects that and cleans itself up.
     binding: {
       entry: { type: 'bind', params: ({ context }) => context.asks! },
       after: { again: { target: 'binding', reenter: true, actions: 'repeat' } },

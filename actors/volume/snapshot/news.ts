@@ -1,4 +1,4 @@
-// What is new about a snapshot, as Events say it in the words of Kubernetes' snapshot controller. Pure.
+// Kubernetes Events for a snapshot's progress, with the messages of Kubernetes' snapshot controller. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Waits } from '../claim/events.ts';
 import type { Seen } from './events.ts';
@@ -10,7 +10,7 @@ export function begun(snapshot: KubeObject): Waits[] {
   return [{ type: 'Normal', reason: 'CreatingSnapshot', message }];
 }
 
-/** What its content says now, beside what it said before. */
+/** Returns the Events for a change of the content's status. */
 export function newsOf(snapshot: KubeObject, before: Seen | undefined, now: Seen): Waits[] {
   const name = nameOf(snapshot);
   const news: Waits[] = [];

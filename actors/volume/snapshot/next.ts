@@ -1,5 +1,5 @@
-// What is to become of a VolumeSnapshot and of its content next, as a host sees claims, volumes and classes:
-// Kubernetes' rules and words. Pure.
+// Computes the next event for a VolumeSnapshot or its content from a host's view of claims, volumes and classes,
+// following Kubernetes' rules and messages. Pure.
 import { TroupeError } from '../../../schemas/errors.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { VolumeSpec } from '../../../schemas/volume/persistent-volume.ts';
@@ -19,7 +19,7 @@ type Told = Omit<Extract<SnapshotEvent, { type: `snapshot.${string}` }>, 'at'>;
 const wait = (reason: string, message: string): Waits => ({ type: 'Warning', reason, message });
 const MISSING = 'VolumeSnapshotContent is missing';
 
-/** What the snapshot is to be told; undefined: nothing. */
+/** Returns the event to send to the snapshot, or undefined if there is nothing to do. */
 export function nextForSnapshot(snapshot: KnownSnapshot, table: StorageTable): Told | undefined {
   switch (snapshot.state) {
     case 'pending':
@@ -69,7 +69,7 @@ function forPending(snapshot: KnownSnapshot, table: StorageTable): Told | Waits 
   return ordered(snapshot, { ...order, ...(node && { node }) }, cannot);
 }
 
-/** Nothing is begun for a class that names its Secret wrongly. */
+/** Validates the class's Secret reference before the snapshot is started. */
 function ordered(
   { object }: KnownSnapshot,
   order: SnapshotOrder,
@@ -84,7 +84,7 @@ function ordered(
   }
 }
 
-/** The volume of a claim; a text: why there is none of which a snapshot can be taken. */
+/** Returns the claim's volume, or a message that explains why no snapshot of it can be taken. */
 function volumeOf(key: string, name: string, table: StorageTable): VolumeSpec | string {
   const claim = table.claim(key)?.object;
   if (!claim)
@@ -105,7 +105,7 @@ function classed(driver: string, table: StorageTable): Told | Waits {
   return wait('SetDefaultSnapshotClassFailed', `Failed to set default snapshot class with error ${why}`);
 }
 
-/** The user has brought a snapshot along. */
+/** Handles a snapshot that names a pre-provisioned content. */
 function named({ object }: KnownSnapshot, content: string, table: StorageTable): Told | Waits {
   const found = table.snapshots.content(content)?.object;
   if (!found) return wait('SnapshotContentMissing', MISSING);
@@ -140,7 +140,7 @@ function forTerminating(snapshot: KnownSnapshot, table: StorageTable): Told | Wa
   return isGoing ? undefined : { type: 'snapshot.look' };
 }
 
-/** What a content is to be told; undefined: nothing. */
+/** Returns the event to send to the content, or undefined if there is nothing to do. */
 export function nextForContent(
   { object, state }: KnownContent,
   table: StorageTable,

@@ -1,5 +1,5 @@
-// The VolumeSnapshotContent that is made for a snapshot, with the names, labels and annotations that Kubernetes gives
-// it, and what a content says of itself. Pure.
+// Builds the VolumeSnapshotContent for a snapshot, with Kubernetes' names, labels and annotations, and reads a
+// content's status. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import { SNAPSHOT_API } from '../../../schemas/volume/snapshot.ts';
 import type { SnapshotContent } from '../../../schemas/volume/snapshot-content.ts';
@@ -7,23 +7,23 @@ import { keptSecret, snapshotterSecret } from '../driver-secrets.ts';
 import type { Seen, SnapshotOrder } from './events.ts';
 
 const PREFIX = 'snapcontent-';
-/** On a content: the node that alone reaches it. */
+/** The content label that names the only node with access to the snapshot. */
 const MANAGED_BY = 'snapshot.storage.kubernetes.io/managed-by';
-/** On a content: what the class said to the driver, as JSON, since the class may go meanwhile. */
+/** The content annotation that holds the class's parameters as JSON, since the class may be deleted later. */
 const PARAMETERS = 'troupe.dev/snapshot-parameters';
 
-/** Always the same, so that a snapshot is taken once. */
+/** The name is deterministic, so a snapshot is taken only once. */
 export function contentNameFor({ metadata }: KubeObject): string {
   return `${PREFIX}${metadata.uid}`;
 }
 
-/** What the driver is to call it. */
+/** Returns the snapshot name to pass to the driver. */
 export function driverNameFor({ metadata }: KubeObject): string {
   const { name, uid } = metadata;
   return `snapshot-${name.startsWith(PREFIX) ? name.slice(PREFIX.length) : uid}`;
 }
 
-/** Errors: INVALID for a class that names its Secret wrongly. */
+/** Errors: INVALID if the class has an invalid Secret reference. */
 export function contentFor(snapshot: KubeObject, order: SnapshotOrder): SnapshotContent {
   const { name, namespace, uid } = snapshot.metadata;
   const { driver, className, deletionPolicy, volumeHandle, volumeMode, parameters, node } = order;
@@ -50,7 +50,7 @@ export function parametersOf({ metadata }: KubeObject): Record<string, string> {
   return text === undefined ? {} : JSON.parse(text);
 }
 
-/** The node that alone reaches a snapshot; undefined: all that serve its driver. */
+/** Returns the only node with access to the snapshot, or undefined if every node that runs its driver has access. */
 export function managerOf({ metadata }: KubeObject): string | undefined {
   return metadata.labels?.[MANAGED_BY];
 }

@@ -1,4 +1,4 @@
-// What a VolumeSnapshot and a VolumeSnapshotContent depend on.
+// Watches and reconciliation for VolumeSnapshots and VolumeSnapshotContents.
 import { idOfKey } from '../../../messaging/identity.ts';
 import { claimKind, type VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { snapshotKind } from '../../../schemas/volume/snapshot.ts';

@@ -1,4 +1,4 @@
-// What users see of a VolumeSnapshot's state. Pure.
+// Builds the Kubernetes status of a VolumeSnapshot from its actor's state. Pure.
 import { formatBytes } from '../../../schemas/quantity.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import type { State } from '../../kernel/activation/step.ts';

@@ -1,5 +1,5 @@
-// What a host knows of snapshots, their contents and classes: kept up to date by the view, never listed. It may be a
-// little behind; the content's own answer corrects it.
+// A host's cache of VolumeSnapshots, their contents and classes. The view updates it incrementally. It can lag
+// slightly, so the content's reply to a bind request is authoritative.
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import type { VolumeSnapshot } from '../../../schemas/volume/snapshot.ts';
 import type { SnapshotClass } from '../../../schemas/volume/snapshot-class.ts';
@@ -23,9 +23,9 @@ export interface KnownSnapshot {
   readonly key: string;
   readonly object: VolumeSnapshot;
   readonly state: string;
-  /** Why it waits, as its record has it. */
+  /** The stored reason why the snapshot is pending. */
   readonly waits: Waits | undefined;
-  /** What its content said when it looked last. */
+  /** The content's status at the snapshot's last reconcile. */
   readonly seen: Seen | undefined;
 }
 
@@ -38,11 +38,11 @@ export class SnapshotTable {
   private readonly snapshots = new Map<string, KnownSnapshot>();
   private readonly contents = new Map<string, KnownContent>();
   private readonly classes = new Map<string, SnapshotClass>();
-  /** Keys of snapshots by the claim of which they are taken. */
+  /** Keys of snapshots, grouped by source claim. */
   private readonly taken = new Groups();
-  /** Keys of snapshots without a content by the one that they name. */
+  /** Keys of pending snapshots, grouped by the content that they name. */
   private readonly naming = new Groups();
-  /** Names of contents by the key of the snapshot that they name. */
+  /** Names of contents, grouped by the key of the snapshot that they refer to. */
   private readonly held = new Groups();
 
   constructor(view: View) {
@@ -65,12 +65,12 @@ export class SnapshotTable {
     return this.classes.values();
   }
 
-  /** The snapshots of a claim. */
+  /** Returns the keys of a claim's snapshots. */
   takenOf(claim: string): Iterable<string> {
     return this.taken.of(claim);
   }
 
-  /** True while a driver copies what the claim's volume holds. */
+  /** True while a driver is taking a snapshot of the claim's volume. */
   isBeingTaken(claim: string): boolean {
     return [...this.taken.of(claim)].some((key) => {
       const { state, seen } = this.snapshots.get(key)!;
@@ -83,7 +83,7 @@ export class SnapshotTable {
     return this.naming.of(name);
   }
 
-  /** Names of the contents that are a snapshot's. */
+  /** Returns the names of the contents that refer to a snapshot. */
   heldFor(snapshot: string): Iterable<string> {
     return this.held.of(snapshot);
   }
@@ -121,7 +121,7 @@ export class SnapshotTable {
   }
 }
 
-/** The key of the snapshot that a content names. */
+/** Returns the key of the snapshot that a content refers to. */
 export function snapshotKeyOf({ spec }: SnapshotContent): string {
   const { namespace, name } = spec!.volumeSnapshotRef;
   return snapshotKey(namespace, name);
