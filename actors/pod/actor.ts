@@ -1,4 +1,4 @@
-// The Pod actor: its machine, events, effects and status tied together for the kernel.
+// Defines the Pod kind from its machine, events, effects and status.
 import { TroupeError } from '../../schemas/errors.ts';
 import { type Pod as PodObject, podKind } from '../../schemas/pod/kind.ts';
 import type { NodeReported, ReportAnswer } from '../../schemas/protocols/node.ts';
@@ -45,9 +45,9 @@ export const Pod = defineKind({
 });
 
 /**
- * A report from a node the pod is not on, or about a former pod of this name, is about nothing we know. One
- * whose counter is behind is not news; the node is told how far we are, since its clock may have been set
- * back.
+ * Answers `unknown` to a report from a node that the pod is not bound to, or about an earlier pod with this name. A
+ * report with a stale counter is rejected. The reply then carries the current counter, since the node's clock may have
+ * been set back.
  */
 function answerReport(
   { uid, node, counter }: NodeReported,

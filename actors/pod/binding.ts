@@ -1,5 +1,4 @@
-// What a pod's actor keeps when it is placed, and what it forgets when it is not where it was bound any more.
-// Pure.
+// Updates of a Pod actor's context for binding, unbinding and failed scheduling, and the scheduling backoff. Pure.
 
 import { backOff } from '../../schemas/back-off.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -14,7 +13,7 @@ type Refused = Extract<PodEvent, { type: 'pod.refused' }>;
 
 const NOT_THERE = { reported: undefined, ready: undefined, scheduledAt: undefined } as const;
 
-/** A node has promised to take it. */
+/** Binds the pod to the node that reserved resources for it. */
 export function boundTo(context: PodContext, { node, at, decision }: Granted): Partial<PodContext> {
   const object = { ...context.object, spec: { ...context.object.spec!, nodeName: node } };
   const counter = context.counted === node ? context.counter : 0;
@@ -25,19 +24,19 @@ export function boundTo(context: PodContext, { node, at, decision }: Granted): P
   return { attempts: 0, scheduledAt: at, ...why, ...room, object, counter, counted: node, pinned };
 }
 
-/** Its node refuses the order; one that a user has named stays the only one. */
+/** Unbinds the pod after its node refused to run it. A pod keeps a `nodeName` that the user set. */
 export function refusedBy(context: PodContext, { message, at }: Refused): Partial<PodContext> {
   const object = context.pinned ? context.object : withoutNode(context.object);
   const attempts = context.attempts + 1;
   return { object, ...NOT_THERE, unplaced: message, unplacedAt: at, attempts };
 }
 
-/** The node has nothing of it any more, so that it may go elsewhere. */
+/** Unbinds the pod after its node has removed it, so that it can be scheduled again. */
 export function leftBehind(context: PodContext): Partial<PodContext> {
   return { object: withoutNode(context.object), ...NOT_THERE, attempts: 0 };
 }
 
-/** No node takes it now. */
+/** Records a failed scheduling attempt. */
 export function unplacedAfter(context: PodContext, event: Unplaced): Partial<PodContext> {
   const { message, at, asked, nominated, victims, helpedBy } = event;
   const since = context.unplaced === message ? context.unplacedAt : at;
@@ -49,12 +48,12 @@ export function failedScheduling({ context }: { context: PodContext }): Occurren
   return { type: 'Warning', reason: 'FailedScheduling', message: context.unplaced ?? '' };
 }
 
-/** True if the view alone shows that no node fits. The Waker rechecks such a pod without a write. */
+/** True if the view alone shows that no node fits. The scheduling queue rechecks such a pod without a write. */
 export function isParked({ helpedBy, asked = {}, nominated }: Partial<PodContext>): boolean {
   return helpedBy !== undefined && nominated === undefined && Object.keys(asked).length === 0;
 }
 
-/** The stored retry deadline. For a parked pod it is only a last resort, because each deadline costs two writes. */
+/** The stored retry delay. For a parked pod it is only a last resort, because each deadline costs two writes. */
 export function replaceMs(context: PodContext): number {
   return isParked(context) ? 24 * 3_600_000 : backOffMs(context);
 }

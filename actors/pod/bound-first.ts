@@ -1,11 +1,11 @@
-// Several hosts place pods at the same time, each by what it has seen so far. The node decides about its own
-// room and about pods side by side on it; about wider places nobody does. So a pod looks once more when its
-// binding is stored, before its node is told to run it. The revisions of the bucket are one order of all
-// bindings, the same for everybody: by the time this host has seen its own binding it has seen every earlier
-// one, and if the pod, beside those, breaks a rule, then it is the later one and gives way. Bindings that
-// came after it are not its business: their pods look for themselves. So of two that break a rule together
-// exactly one leaves, without a lock and without a word between the hosts
-// (docs/decisions/0007-scheduling-conflicts.md).
+// Resolves conflicts between pods that different hosts schedule concurrently, each from its own view. A node enforces
+// its own capacity and the anti-affinity between its pods, but nothing enforces rules across wider topology domains. A
+// pod therefore checks its rules again after its binding is stored, before its node is asked to run it.
+//
+// Bucket revisions give all bindings a total order. Once this host's view shows the pod's binding, it also shows every
+// earlier one. If the pod violates a rule given those earlier bindings, it is unbound. Later bindings are ignored,
+// since their pods run the same check. Of two conflicting pods, exactly one therefore moves, without a lock or any
+// message between hosts (docs/decisions/0007-bound-first.md).
 
 import { keyOf } from '../../messaging/identity.ts';
 import type { Bucket, Clock } from '../../messaging/ports.ts';
@@ -25,29 +25,29 @@ import { topologySpread } from './scheduling/spread.ts';
 import { volumePlaces } from './scheduling/volumes.ts';
 import { type Wanted, wantedOf } from './scheduling/wanted.ts';
 
-/** A view that shows a binding later than this is asked again with the next order. */
+/** Time to wait for the view to show the binding. After a timeout, the next run request repeats the check. */
 const SEEN_WITHIN_MS = 5_000;
-/** So often a pod that waits for its volumes is looked at: until its next order does so. */
+/** Checks per run request while a pod waits for its volumes. The next run request continues the wait. */
 const LOOKS = 8;
-/** Pods bound at about the same time of which the very order is looked up. */
+/** Limit on concurrently bound pods whose exact binding revision is looked up. */
 const LOOKED_UP = 256;
 
 const RULES: readonly Filter[] = [volumePlaces, topologySpread, interPodAffinity];
 
 export type Standing =
   | { readonly verdict: 'stays' }
-  /** It breaks this rule about other pods, in Kubernetes' words, and is the later one to do so. */
+  /** The pod conflicts with a pod that was bound earlier. `reason` is kube-scheduler's message. */
   | { readonly verdict: 'leaves'; readonly reason: string }
-  /** It may stay if those stay that it wants to be near; that is known soon. */
+  /** The pod may stay only if the pods that its affinity selects stay, which is decided shortly. */
   | { readonly verdict: 'waits' }
-  /** It may stay if it gets its volumes there. */
+  /** The pod may stay once its volumes are bound on this node. */
   | { readonly verdict: 'lacks' }
-  /** It has been ordered anew since: that order will look. */
+  /** A newer run request exists and will repeat the check. */
   | { readonly verdict: 'overtaken' };
 
 /**
- * Whether a pod that is bound may stay where it is, asked for one of its orders to run. Errors: `TIMEOUT` when this
- * host does not see its binding.
+ * Checks whether a bound pod may stay on its node, for one run request. Errors: `TIMEOUT` when this host's view does
+ * not show the binding.
  */
 export async function standingOf(
   scope: EffectScope<Pod>,
@@ -71,7 +71,7 @@ async function byRules(scope: EffectScope<Pod>, nodeName: string, order?: string
   const key = keyOf(scope.self);
   const newest = view.get(key);
   if (order !== undefined && newest && newest.revision > scope.fence) {
-    // A host that has much to do must not do the same again and again.
+    // Skip superseded requests, so that an overloaded host does not repeat the same check.
     if (orderOf(newest.record.actor.context as unknown as PodContext) !== order)
       return { verdict: 'overtaken' };
   }
@@ -88,7 +88,7 @@ async function byRules(scope: EffectScope<Pod>, nodeName: string, order?: string
     : { verdict: 'stays' };
 }
 
-/** A pod can leave while its history is read. Subtracting it then would hide another pod on that node. */
+/** A pod can be removed while its history is read. Subtracting it then would hide another pod on that node. */
 function stillPlaced(table: NodeTable, pods: readonly Placed[]): Placed[] {
   return pods.flatMap(({ key }) => table.placed.get(key) ?? []);
 }
@@ -96,8 +96,9 @@ function stillPlaced(table: NodeTable, pods: readonly Placed[]): Placed[] {
 const turns = new WeakMap<NodeTable, Promise<void>>();
 
 /**
- * Hundreds see their bindings at the same moment, since the view takes in many changes at once. They look one after
- * another, and whatever else the host has to hear and say comes in between: otherwise it would seem to be away.
+ * Runs the checks one at a time and yields to the event loop between them. The view applies changes in batches, so
+ * hundreds of pods can see their bindings at once. Checking them all together would block the host's other messages,
+ * and it would appear to be down.
  */
 function turnOf(table: NodeTable, clock: Clock): Promise<void> {
   const turn = (turns.get(table) ?? Promise.resolve()).then(() => clock.sleep(0));
@@ -106,8 +107,8 @@ function turnOf(table: NodeTable, clock: Clock): Promise<void> {
 }
 
 /**
- * True when no rule is broken whoever else leaves. Later pods can make a place worse; but those elsewhere may make it
- * look even, and must not be counted on, least of all those that are only expected.
+ * True when the pod violates no rule, whichever other pods are unbound. Pods bound later in other domains can make a
+ * spread look even, so the rules must also hold without them, especially without those that are only assumed.
  */
 function isRightAnyway(wanted: Wanted, table: NodeTable, self: Placed, nodeName: string): boolean {
   if (broken(wanted, table, [self], nodeName) !== undefined) return false;
@@ -122,13 +123,13 @@ function hasRules({ spec }: Pod): boolean {
   return affinity !== undefined || topologySpreadConstraints.length > 0 || usesClaims;
 }
 
-/** Some pod there has rules about others. */
+/** True when any placed pod has inter-pod affinity or anti-affinity rules. */
 function isRuled(table: NodeTable): boolean {
   for (const _group of table.ruled()) return true;
   return false;
 }
 
-/** Earlier pods that may yet leave are in question, and those that will stay are not company enough. */
+/** True when the pod's affinity is satisfied only by earlier pods that may still be unbound. */
 function isUncertain(wanted: Wanted, table: NodeTable, away: readonly Placed[], nodeName: string): boolean {
   const labelsOf = (namespace: string) => table.namespaceLabels(namespace);
   const sets = wanted.rules!.attracts.map(({ set }) => set);
@@ -140,12 +141,12 @@ function isUncertain(wanted: Wanted, table: NodeTable, away: readonly Placed[], 
   );
   if (unsettled.length === 0) return false;
   const rules = { ...wanted.rules!, repels: [], prefers: [] };
-  // Without labels of its own it is not company for itself.
+  // Drop the pod's labels, so that it cannot satisfy its own affinity.
   const lonely: Wanted = { ...wanted, rules, spread: [], labels: {} };
   return broken(lonely, table, [...away, ...unsettled], nodeName) !== undefined;
 }
 
-/** Those that are leaving, and those that were bound later than this pod. */
+/** Returns the pods that are being unbound, and those that were bound later than this pod. */
 async function absentees(scope: EffectScope<Pod>, wanted: Wanted, self: Placed): Promise<Placed[]> {
   const table = nodeTableOf(scope.view);
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);
@@ -158,7 +159,7 @@ async function absentees(scope: EffectScope<Pod>, wanted: Wanted, self: Placed):
   return found;
 }
 
-/** Whether the pod may be on the node, as if those who are away were nowhere. */
+/** Returns the reason why the pod violates a rule on the node, if any, without counting the pods in `ignored`. */
 function broken(
   pod: Wanted,
   table: NodeTable,
@@ -169,7 +170,7 @@ function broken(
   if (!node) return undefined;
   const left: Scene = {
     ...without(table, away),
-    // These rules ask who is where, not what a node has left.
+    // These rules depend on pod locations, not on free resources, so the nodes need no adjustment.
     get nodes() {
       return table.nodes;
     },
@@ -181,7 +182,10 @@ function broken(
   return undefined;
 }
 
-/** Pods that a rule between them and this one is about, and that may have been bound after it, or are leaving. */
+/**
+ * Returns the pods that share a rule or claim with this pod, and that may have been bound after it or are being
+ * unbound.
+ */
 function suspects(pod: Wanted, table: NodeTable, self: Placed, mine: number): Placed[] {
   const sets = [
     ...pod.spread.map(({ set }) => set),
@@ -200,11 +204,11 @@ function suspects(pod: Wanted, table: NodeTable, self: Placed, mine: number): Pl
 }
 
 /**
- * The revision at which the pod was bound to its node, from the history of its record. What a view knows may
- * be too high: one that began to watch later has seen a later change first.
+ * Returns the revision at which the pod was bound to its node, from the history of its record. The view's value can be
+ * too high: a view that started later first sees a later change.
  */
 async function boundAt(bucket: Bucket, { key, uid, node, boundAt: seenAt }: Placed): Promise<number> {
-  // Only expected: its binding, should there be one, is later than all that the view shows.
+  // The pod is only assumed, so its binding, if any, is later than everything in the view.
   if (seenAt === Number.POSITIVE_INFINITY) return seenAt;
   let first = seenAt;
   const history = [...(await bucket.history(key))].sort((left, right) => right.revision - left.revision);

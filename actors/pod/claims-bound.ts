@@ -1,12 +1,13 @@
-// Waits a moment for the volumes of a pod that has just got its node: some are found or made only then, or cannot be.
+// Waits briefly for the claims of a newly bound pod. Some claims are bound or provisioned only after a node is chosen,
+// and that can fail.
 import type { EffectScope } from '../kernel/registry/definition.ts';
 import { storageTableOf } from '../volume/table.ts';
 import { claimKey, claimsOf } from '../volume/uses.ts';
 
-/** After so long it is looked at again whether the pod can have them there. */
+/** Time to wait before the caller checks again whether the pod can get its volumes on the node. */
 const WITHIN_MS = 2_000;
 
-/** False when one of its claims has no volume yet, at once when none could be made on this node. */
+/** Resolves to false if a claim is still unbound after the wait, or immediately if provisioning failed on this node. */
 export function hasVolumes(
   { object, view, world, signal }: EffectScope,
   node: string,

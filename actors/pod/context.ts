@@ -1,4 +1,4 @@
-// What a Pod actor stores besides its state.
+// The stored context of a Pod actor.
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { NodeSeen } from './disruption.ts';
 import type { Decision } from './events.ts';
@@ -6,34 +6,34 @@ import type { Condition, ReportedStatus } from './status.ts';
 
 export interface PodContext {
   readonly object: Pod;
-  /** Failed attempts in a row, of whatever the state tries. */
+  /** Consecutive failed attempts in the current state. */
   readonly attempts: number;
   /** The last status the node reported, and its counter. */
   readonly reported?: ReportedStatus;
-  /** Conditions that users have set, and the pod's readiness by its containers and its gates. */
+  /** Conditions set by users, and the Ready condition computed from the containers and readiness gates. */
   readonly foreign?: readonly Condition[];
   readonly ready?: Condition;
   readonly counter: number;
-  /** The node whose counter that is: another one counts anew. */
+  /** The node that `counter` belongs to. The counter restarts when the pod is bound to another node. */
   readonly counted?: string;
-  /** True when the user has named the node: no other will do. */
+  /** True when the user set `nodeName`, so the pod cannot move to another node. */
   readonly pinned?: boolean;
-  /** Why no node took it, in words. */
+  /** The message of the last failed scheduling attempt. */
   readonly unplaced?: string;
-  /** What nodes said that seemed to have room. */
+  /** By node name: refusals from nodes that appeared feasible. */
   readonly asked?: Readonly<Record<string, readonly string[]>>;
-  /** Kinds of change that may help it, see `scheduling/helps.ts`. */
+  /** Kinds of change that may make the pod schedulable. See `placement/helps.ts`. */
   readonly helpedBy?: readonly string[];
-  /** The node on which room is made for it, and who has to leave there. */
+  /** The node nominated by preemption, and the victims on it. */
   readonly nominated?: string;
   readonly victims?: readonly { readonly key: string; readonly uid: string }[];
-  /** Why it is where it is. */
+  /** Summary of the scheduling decision. */
   readonly decision?: Decision;
-  /** Epoch milliseconds of the binding, and of the last failed placement. */
+  /** Times of the binding and of the last failed scheduling attempt, in epoch milliseconds. */
   readonly scheduledAt?: number;
   readonly unplacedAt?: number;
-  /** How its node is, when there is something to say of it. */
+  /** The health of the pod's node. Absent while the node is ready and has no NoExecute taint. */
   readonly node?: NodeSeen;
-  /** Why it was made to leave. */
+  /** The DisruptionTarget condition of an evicted pod. */
   readonly disruption?: Condition;
 }

@@ -9,7 +9,7 @@ const UPDATE_RETRY_MS = 5_000;
 /** The `enqueue` of `enqueueActions`. */
 type Enqueue = (action: AnyType) => void;
 
-/** Sets the deadline by which the taints of its node drive the pod away; undefined: there is none. */
+/** Sets the timer for taint-based eviction, or cancels it if the deadline is undefined. */
 export function armEviction(leavesAt: number | undefined, at: number, enqueue: Enqueue): void {
   enqueue(cancel('eviction.due'));
   if (leavesAt !== undefined) enqueue(due('eviction.due', Math.max(0, leavesAt - at)));
@@ -25,6 +25,6 @@ export function armOrphan(before: PodContext, after: PodContext, enqueue: Enqueu
   enqueue(isGone ? due('orphan.due', ORPHAN_MS) : cancel('orphan.due'));
 }
 
-/** A deadline that belongs to no state of its own: its event bears its name. */
+/** Starts a timer that is independent of the current state. The timer's ID is also its event type. */
 const due = (type: 'eviction.due' | 'orphan.due' | 'update.due', delay: number) =>
   raise({ type }, { id: type, delay });

@@ -1,29 +1,28 @@
-// What a pod makes of the state of its node: how long it bears the taints there, whether it may still be
-// called ready, and what is written down when it has to leave. The rules and words are those of Kubernetes'
-// taint manager. Pure.
+// How a pod reacts to the health of its node: how long it tolerates the node's taints, whether it stays ready, and
+// which condition records its eviction. The rules and messages follow Kubernetes' taint manager. Pure.
 import type { Taint, Toleration } from '../../schemas/pod/affinity.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { NodeState } from './events.ts';
 import { tolerates } from './scheduling/taints.ts';
 import type { Condition } from './status.ts';
 
-/** What a pod knows of its node, when that is unusual. */
+/** The node state that a pod stores while its node is missing, unready or tainted. */
 export interface NodeSeen {
   readonly exists: boolean;
   readonly ready: boolean;
   readonly taints: readonly Taint[];
-  /** Epoch milliseconds since when taints drive the pod away, now or later; absent while it may stay for ever. */
+  /** Start of the toleration period, in epoch milliseconds. Absent while all taints are tolerated indefinitely. */
   readonly taintedSince?: number;
 }
 
-/** What is said of a node. */
+/** The current health of a node. */
 export interface NodeNow extends Pick<NodeState, 'exists' | 'ready'> {
   readonly taints: readonly NodeState['taints'][number][];
 }
 
 export const DISRUPTION = 'DisruptionTarget';
 
-/** Why a pod has to leave, for its condition. */
+/** Reason and message of the DisruptionTarget condition. */
 export const BY_TAINT = {
   reason: 'DeletionByTaintManager',
   message: 'Taint manager: deleting due to NoExecute taint',
@@ -33,13 +32,13 @@ export const BY_GARBAGE_COLLECTION = {
   message: 'PodGC: node no longer exists',
 };
 
-/** A pod of higher rank takes its room. */
+/** The DisruptionTarget reason of a pod that is preempted by a pod of higher priority. */
 export const PREEMPTED = 'PreemptionByScheduler';
 
-/** A node that is gone may be about to be made again: as long as Kubernetes' quarantine. */
+/** Delay before the pods of a deleted node are removed, since the node may be recreated. Matches PodGC's quarantine. */
 export const ORPHAN_MS = 40_000;
 
-/** What the pod keeps of it; undefined for a node of which there is nothing to say. */
+/** Returns the node state for the pod to store, or undefined for a ready node without taints. */
 export function seenOf(
   { exists, ready, taints }: NodeNow,
   before: NodeSeen | undefined,
@@ -53,8 +52,8 @@ export function seenOf(
 }
 
 /**
- * Milliseconds for which the pod bears these taints: 0 when one is not borne at all, undefined: for ever.
- * Each taint is borne by the first toleration that matches it, and the shortest of their times counts.
+ * Returns how long the pod tolerates these taints, in milliseconds: 0 if one is not tolerated, undefined if all are
+ * tolerated indefinitely. The first matching toleration applies to each taint, and the shortest time counts.
  */
 export function bearsMs(
   taints: readonly Taint[],
@@ -70,7 +69,7 @@ export function bearsMs(
   return least;
 }
 
-/** When the pod has to leave, epoch milliseconds; undefined: it may stay. */
+/** Returns the pod's eviction deadline in epoch milliseconds, or undefined if it has none. */
 export function leavesAt(
   node: NodeSeen | undefined,
   tolerations: readonly Toleration[] | undefined,
@@ -84,7 +83,7 @@ export function disruptionOf({ reason, message }: typeof BY_TAINT, at: number): 
   return { type: DISRUPTION, status: 'True', reason, message, lastTransitionTime: timestamp(at) };
 }
 
-/** A pod whose node is not ready is not ready either, whatever was last heard of it. */
+/** A pod on an unready node is not ready, regardless of its last reported status. */
 export function readyOn(node: NodeSeen | undefined, ready: Condition | undefined): Condition | undefined {
   if (!node || node.ready || ready?.status !== 'True') return ready;
   const { lastTransitionTime: _since, ...condition } = ready;

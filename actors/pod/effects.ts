@@ -23,10 +23,13 @@ import { rankOf } from './scheduling/refusals.ts';
 import type { Candidate } from './scheduling/scene.ts';
 import { type Wanted, wantedOf } from './scheduling/wanted.ts';
 
-/** How long one node may take to answer an offer. */
+/** Timeout for a node's reply to an offer. */
 const OFFER_MS = 3_000;
 const ORDER_MS = 5_000;
-/** A pod waits for so many orders until those it wants to be near know whether they stay; then it goes on. */
+/**
+ * Run attempts that a pod waits for the bindings that its affinity depends on to be verified. Then it starts
+ * regardless.
+ */
 const WAITING_ORDERS = 3;
 const STAYS: Standing = { verdict: 'stays' };
 
@@ -39,7 +42,7 @@ const place: PerformEffect<Pod> = async (_params, scope) => {
   const attempt = planAttempt(wanted, table);
   const rejections = new Map<string, readonly string[]>();
   for (const { node } of attempt.choice.ranked) {
-    // Counted while the node is asked, so that others who are placed meanwhile look elsewhere.
+    // Assume the pod on the node during the offer, so that pods scheduled concurrently prefer other nodes.
     const takeBack = table.expect(scope.self, wanted, node.name, scope.fence);
     const reasons = await offer(scope, node, wanted).catch((error: unknown) => {
       takeBack();
@@ -94,7 +97,7 @@ const preempt: PerformEffect<Pod> = async ({ attempts }: { attempts: number }, s
   return undefined;
 };
 
-/** Resolves to all that the node has against it; to nothing when it has promised. */
+/** Resolves to the node's reasons for refusing the pod, or to an empty list if it reserved resources. */
 async function offer(scope: EffectScope<Pod>, node: Candidate, wanted: Wanted): Promise<readonly string[]> {
   const { uid, requests, labels, rules } = wanted;
   const { namespace, name } = scope.self;
@@ -118,7 +121,7 @@ async function offer(scope: EffectScope<Pod>, node: Candidate, wanted: Wanted): 
   }
 }
 
-/** The namespaces that a rule names by their labels, as they are now. */
+/** Returns the namespaces that a term's namespace selector currently matches. */
 function namespacesIn(view: View, { namespaceSelector }: PodSet): string[] {
   if (!namespaceSelector) return [];
   return [...view.all('namespaces')]

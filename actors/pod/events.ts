@@ -1,11 +1,11 @@
-// What a Pod actor hears, beside the kernel's own events. Wire codec and machine event in one.
+// Events of the Pod actor, in addition to the kernel's. Each codec defines both the wire format and the machine event.
 
 import * as t from 'io-ts';
 import { meta } from '../../schemas/meta.ts';
 import { NodeReported } from '../../schemas/protocols/node.ts';
 import type { MachineEvent } from '../kernel/registry/machine-types.ts';
 
-/** What was decided when a node was chosen, in short: kept with the pod, so that it can say why it is there. */
+/** Summary of a scheduling decision. It is stored with the pod to explain the choice of node. */
 export const Decision = t.intersection(
   [
     t.type({
@@ -19,13 +19,13 @@ export const Decision = t.intersection(
 );
 export type Decision = t.TypeOf<typeof Decision>;
 
-/** A node has promised to take the pod. */
+/** A node has reserved resources for the pod. */
 export const PodGranted = t.intersection(
   [t.type({ type: t.literal('pod.granted'), node: t.string }), t.partial({ decision: Decision })],
   'PodGranted',
 );
 
-/** No node takes it now; `message` is what Kubernetes' scheduler would say. */
+/** No node fits the pod. `message` has the wording of kube-scheduler. */
 export const PodUnplaced = t.intersection(
   [
     t.type({ type: t.literal('pod.unplaced'), message: t.string }),
@@ -45,22 +45,22 @@ export const PodUnplaced = t.intersection(
 /** The pod has scheduling gates, or names another scheduler. */
 export const PodHeld = t.type({ type: t.literal('pod.held') }, 'PodHeld');
 
-/** Something has changed that may help: look for a node again. */
+/** A change may have made the pod schedulable, so scheduling is retried. */
 export const PodPlace = t.type({ type: t.literal('pod.place') }, 'PodPlace');
 
-/** The node refuses the order: its promise has lapsed and its room is gone, or it was told to leave. */
+/** The node refused to run the pod, because the reservation expired and the pod no longer fits. */
 export const PodRefused = t.type(
   { type: t.literal('pod.refused'), message: t.string, order: t.string },
   'PodRefused',
 );
 
-/** Where it is bound it breaks a rule about other pods: one of them was bound first. */
+/** The pod's binding conflicts with a pod that was bound earlier. */
 export const PodGaveWay = t.type(
   { type: t.literal('pod.gaveWay'), message: t.string, order: t.string },
   'PodGaveWay',
 );
 
-/** The node has nothing of the pod. */
+/** The node has removed the pod. */
 export const PodGone = t.type({ type: t.literal('pod.gone') }, 'PodGone');
 
 const NodeTaint = t.intersection([
@@ -68,7 +68,7 @@ const NodeTaint = t.intersection([
   t.partial({ value: t.string, timeAdded: t.string }),
 ]);
 
-/** How the pod's node is: what is, not what changed. `taints`: those that drive pods away. */
+/** The current state of the pod's node, not a delta. `taints` holds only NoExecute taints. */
 export const NodeState = t.type(
   {
     type: t.literal('node.state'),
@@ -81,7 +81,7 @@ export const NodeState = t.type(
 );
 export type NodeState = t.TypeOf<typeof NodeState>;
 
-/** The pod has to leave; `reason` and `message` are those of its condition DisruptionTarget. */
+/** Evicts the pod. `reason` and `message` are copied to its DisruptionTarget condition. */
 export const PodEvict = t.intersection(
   [
     t.type({ type: t.literal('pod.evict'), uid: t.string, reason: t.string, message: t.string }),

@@ -1,5 +1,5 @@
-// Conditions of a pod that others than its node set, and what they mean: readiness gates. The node says
-// whether the containers are ready; whether the pod is depends on its gates, too. Pure.
+// Readiness gates, and the pod conditions that external clients set. The node reports whether the containers are ready;
+// the pod's readiness also depends on its gates. Pure.
 
 import { findCondition } from '../../schemas/conditions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -10,7 +10,7 @@ import { timestamp } from '../../schemas/time.ts';
 import { awaitsOtherScheduler } from './held.ts';
 import type { Condition, ReportedStatus } from './status.ts';
 
-/** What only the node and the Pod actor say. */
+/** Condition types that only the node and the Pod actor may set. */
 const OWN: ReadonlySet<string> = new Set([
   'PodScheduled',
   'PodReadyToStartContainers',
@@ -27,7 +27,7 @@ const isForeign = ({ type }: Condition, pod: KubeObject) =>
 const conditionsIn = ({ status }: KubeObject): readonly Condition[] =>
   (status as ReportedStatus | undefined)?.conditions ?? [];
 
-/** Refuses a status in which anything but the conditions of others has changed. */
+/** Rejects a status update that changes anything other than external conditions. */
 export function checkPodStatus(before: KubeObject, after: KubeObject): void {
   const { conditions: _is, ...rest } = (after.status ?? {}) as ReportedStatus;
   const { conditions: _was, ...known } = (before.status ?? {}) as ReportedStatus;
@@ -49,7 +49,7 @@ export function checkPodStatus(before: KubeObject, after: KubeObject): void {
 
 const forbidden = (path: string, why: string) => new TroupeError('INVALID', `${path}: Forbidden: ${why}`);
 
-/** The conditions of others in a status that a user has written. One that does not say since when gets the time. */
+/** Returns the external conditions in a status that a user wrote, and fills in a missing `lastTransitionTime`. */
 export function foreignConditions(object: KubeObject, known: readonly Condition[], at: number): Condition[] {
   return conditionsIn(object)
     .filter((condition) => isForeign(condition, object))
@@ -61,7 +61,10 @@ export function foreignConditions(object: KubeObject, known: readonly Condition[
     });
 }
 
-/** The pod's own Ready: the containers' readiness, unless a gate says no. Undefined while nothing was reported. */
+/**
+ * Returns the pod's Ready condition: the containers' readiness, unless a gate is not True. Undefined before the first
+ * report.
+ */
 export function readyOf(
   object: Pod,
   reported: ReportedStatus | undefined,
@@ -81,7 +84,7 @@ export function readyOf(
   return { type: 'Ready', status: 'False', reason: 'ReadinessGatesNotReady', message };
 }
 
-/** A report after a restart of the agent knows anew what was known: what has not turned keeps its time. */
+/** Keeps the `lastTransitionTime` of unchanged conditions, since a restarted agent reports them with new times. */
 export function withKnownTimes(status: ReportedStatus, known: readonly Condition[]): ReportedStatus {
   if (!status.conditions) return status;
   const conditions = status.conditions.map((condition) => {

@@ -1,5 +1,5 @@
-// What a pod's actor knows after a word of its node, of its users, or about its node: the report, and whether
-// the pod is ready by its containers, its gates and the machine it runs on. Pure.
+// Computes a Pod actor's context after a node report, a user's status update or a change in node health. The Ready
+// condition depends on the containers, the readiness gates and the node. Pure.
 
 import type { Toleration } from '../../schemas/pod/affinity.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -13,7 +13,7 @@ import { type Condition, factOf, type ReportedStatus } from './status.ts';
 
 export type Reported = Extract<PodEvent, { type: 'node.reported' }>;
 
-/** From the pod's own node, which has not heard that the pod is to end: it was off, or cut off. */
+/** True when the report shows that the pod's node missed the stop request, because it was down or partitioned. */
 export function isUntold(object: Pod, { uid, node, gone, ending }: Reported): boolean {
   return uid === object.metadata.uid && node === nodeOf(object) && !gone && ending === false;
 }
@@ -24,7 +24,7 @@ export function nodeOf(object: Pod): string {
 
 type Known = Pick<PodContext, 'reported' | 'ready'>;
 
-/** A readiness that has not turned keeps its time. */
+/** Keeps `lastTransitionTime` if readiness has not changed. */
 function settled(
   ready: Condition | undefined,
   before: Condition | undefined,
@@ -60,7 +60,7 @@ export function nodeAfter(
   return { node: next, ready: settled(now, ready, timestamp(at)) };
 }
 
-/** When the taints of its node make it leave, epoch milliseconds; undefined: not at all. */
+/** Returns when the node's taints evict the pod, in epoch milliseconds, or undefined if they never do. */
 export function leaving({ object, node }: PodContext): number | undefined {
   return leavesAt(node, tolerationsOf(object));
 }
@@ -73,12 +73,12 @@ export function isEnding({ object }: PodContext): boolean {
   return object.metadata.deletionTimestamp !== undefined;
 }
 
-/** Names one order to run, among all that this pod has given. */
+/** Identifies one of this pod's run requests. */
 export function orderOf({ scheduledAt = 0, attempts }: PodContext): string {
   return `${scheduledAt}/${attempts}`;
 }
 
-/** Why and in how long the pod has to leave. */
+/** Returns the reason and grace period of an eviction. */
 export function orderToLeave(event: PodEvent): Pick<PodEvict, 'reason' | 'message' | 'graceSeconds' | 'by'> {
   return event.type === 'pod.evict' ? event : BY_TAINT;
 }

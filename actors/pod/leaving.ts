@@ -1,4 +1,4 @@
-// What is noted of a pod that is made to leave.
+// Kubernetes Events for pods that are evicted or preempted.
 
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';

@@ -1,6 +1,5 @@
-// The Pod actor's decisions: find a node, have it run the pod, take in what the node reports, and end the pod
-// when it is deleted. It never touches the world; what a state wants is asked for on entry and again after a
-// named delay.
+// State machine of the Pod actor: schedules the pod, asks its node to run it, stores the node's reports, and terminates
+// the pod when it is deleted. Pure: each state requests its effects on entry, and again after a named delay.
 
 import { and, assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../schemas/back-off.ts';
@@ -34,12 +33,12 @@ export type { PodContext };
 const grow = (firstMs: number, mostMs: number) => (arg: { context: PodContext }) =>
   backOff(arg.context.attempts, firstMs, mostMs);
 
-/** The ways of a pod that is made to leave: its node ends it in good order, or it goes at once. */
+/** Eviction transitions: graceful termination by the node, or immediate deletion. */
 const LEAVE = [
   { guard: and(['maySend', 'hasNoGrace']), target: '.forced', actions: 'evict' },
   { guard: 'maySend', target: '.stopping', actions: 'evict' },
 ] as const;
-/** One that no node has goes at once. */
+/** An unbound pod is deleted immediately. */
 const UNPLACED = {
   'pod.evict': { guard: 'maySend', target: 'gone', actions: 'evict' },
   'eviction.due': { guard: 'maySend', target: 'gone', actions: 'evict' },
@@ -68,14 +67,14 @@ export const podMachine = setup({
       armEviction(is, event.at, enqueue);
       if (is === undefined) enqueue(kernelEffect(noted(context.object, 'Cancelling deletion of')));
     }),
-    /** It may bear more, or longer, than before. */
+    /** Recomputes the eviction deadline, since the tolerations may have changed. */
     rearm: enqueueActions(({ context, event, enqueue }) => {
       if (!context.node || isEnding(context)) return;
       const { node } = nodeAfter(context, context.node, event.at);
       enqueue.assign({ node });
       armEviction(leaving({ ...context, node }), event.at, enqueue);
     }),
-    /** Another node is another story. */
+    /** Clears the previous node's state and eviction timers when the binding changes. */
     forgetNode: enqueueActions(({ context, event, enqueue }) => {
       if (!context.node) return;
       enqueue.assign({ node: undefined });
@@ -96,7 +95,7 @@ export const podMachine = setup({
     unbind: assign(({ context, event }) => refusedBy(context, eventOf(event, 'pod.refused'))),
     leave: assign(({ context }) => leftBehind(context)),
     keepWhy: assign(({ context, event }) => unplacedAfter(context, eventOf(event, 'pod.unplaced'))),
-    /** A node that only knows that nothing is left has no status to tell. */
+    /** A report that only confirms the pod's removal carries no status. */
     keepReport: assign(({ context, event }) => {
       const { counter, status } = eventOf(event, 'node.reported');
       const known = 'phase' in status ? knownAfter(context, eventOf(event, 'node.reported')) : {};
@@ -125,20 +124,20 @@ export const podMachine = setup({
     restart: assign({ attempts: 0 }),
   },
   guards: {
-    /** From the pod's own node, about this very pod, and newer than what is known. */
+    /** The report comes from the pod's node, has the pod's UID, and is newer than the stored one. */
     isNews: ({ context, event }) => {
       const { uid, node, counter } = eventOf(event, 'node.reported');
       const { object } = context;
       return uid === object.metadata.uid && node === nodeOf(object) && counter > context.counter;
     },
-    /** From its own node, and other than what is known. */
+    /** The event concerns the pod's node and differs from the stored node state. */
     isNodeNews: ({ context, event }) => {
       const news = eventOf(event, 'node.state');
       const next = nodeAfter(context, news, event.at).node;
       return news.node === nodeOf(context.object) && !sameJson(next, context.node);
     },
     isEnding: ({ context }) => isEnding(context),
-    /** About this very pod, which is not leaving yet. */
+    /** The eviction targets this pod's UID, and the pod is not already terminating. */
     maySend: ({ context, event }) =>
       !isEnding(context) && (event.type !== 'pod.evict' || event.uid === context.object.metadata.uid),
     hasNoGrace: ({ context, event }) => {
@@ -154,11 +153,11 @@ export const podMachine = setup({
       return Number(status?.observedGeneration) < (object.metadata.generation ?? 1);
     },
     isOrphan: ({ context }) => context.node?.exists === false,
-    /** Nobody holds its object, or the node that could say how it ended is no more. */
+    /** The pod has no finalizers, or the node that could report its final status was deleted. */
     isLetGo: ({ context: { object, node } }) =>
       (object.metadata.finalizers ?? []).length === 0 || node?.exists === false,
     isForced: ({ context }) => context.object.metadata.deletionGracePeriodSeconds === 0,
-    /** A refusal that comes late must not unbind what was ordered anew since and may run already. */
+    /** A late refusal must not unbind a pod that has sent a newer run request and may already be running. */
     isOfNewestOrder: ({ context, event }) =>
       eventOf(event, 'pod.refused', 'pod.gaveWay').order === orderOf(context),
     isGone: ({ event }) => eventOf(event, 'node.reported').gone,
@@ -182,13 +181,13 @@ export const podMachine = setup({
     'pod.stillUnplaced': { actions: { type: 'note', params: failedScheduling } },
     'eviction.due': LEAVE,
     'pod.evict': LEAVE,
-    // Its node is no more, so nobody is left to say that it has ended.
+    // The node was deleted, so it can never confirm that the pod terminated.
     'orphan.due': { guard: 'isOrphan', target: '.forced', actions: 'orphan' },
   },
   states: {
     placing: {
       entry: 'place',
-      // Longer than all its offers may take: a second round beside the first would leave promises behind.
+      // Longer than all offers can take, since an overlapping attempt would leak reservations.
       after: { 20000: { target: 'placing', reenter: true, actions: 'tryAgain' } },
       on: {
         'pod.granted': [
@@ -217,7 +216,7 @@ export const podMachine = setup({
       after: { replace: 'placing' },
       on: { 'object.changed': 'placing', 'pod.place': 'placing', ...UNPLACED, 'object.deleted': 'gone' },
     },
-    // The order goes out on entry and again until the node's first report shows that it has arrived.
+    // Sends the run request on entry, and repeats it until the node's first report arrives.
     bound: {
       entry: {
         type: 'run',
@@ -253,8 +252,8 @@ export const podMachine = setup({
         'object.deleted': [{ guard: 'isForced', target: 'forced' }, { target: 'stopping' }],
       },
     },
-    // Another pod was bound first, and the two may not be where they are. The node gives its promise back,
-    // and whatever an order of a former host has begun, before the pod looks elsewhere.
+    // The binding conflicts with a pod that was bound earlier. Before the pod is scheduled again, the node releases the
+    // reservation and removes anything that a previous host's run request started.
     yielding: {
       entry: { type: 'stop', params: ({ context }) => ({ node: nodeOf(context.object) }) },
       after: { restop: { target: 'yielding', reenter: true, actions: 'tryAgain' } },
@@ -283,8 +282,7 @@ export const podMachine = setup({
     ended: {
       tags: 'settled',
       on: {
-        // What has ended stays so: a later word of the node, or that it has cleaned up, is not taken for a
-        // status.
+        // A terminal phase is final. Later reports with another phase, or of the cleanup, do not replace the status.
         'node.reported': [
           { guard: and(['isNews', 'isEnded']), actions: 'keepReport' },
           { guard: 'isNews', actions: 'keepCounter' },
@@ -297,22 +295,23 @@ export const podMachine = setup({
       after: { restop: { target: 'stopping', reenter: true, actions: 'tryAgain' } },
       on: {
         'node.reported': [
-          // How it ended may be told only now; a finalizer may keep the record for long.
+          // The final status may arrive only now, and a finalizer can keep the record for a long time.
           { guard: and(['isNews', 'isGone']), target: 'gone', actions: 'keepReport' },
           { guard: and(['isNews', 'isUntold']), target: 'stopping', reenter: true, actions: 'keepReport' },
           { guard: 'isNews', actions: 'keepReport' },
           { guard: 'isUntold', target: 'stopping', reenter: true },
         ],
         'pod.gone': 'gone',
-        // A shorter grace period: tell the node.
+        // The grace period was shortened, so the stop request is sent again.
         'object.deleted': [
           { guard: 'isForced', target: 'forced' },
           { target: 'stopping', reenter: true },
         ],
       },
     },
-    // No grace at all: the object goes at once. The node is told; if it cannot hear, its next report is answered with
-    // `unknown`, and it removes what it has. An object that a finalizer holds shows how the pod ends meanwhile.
+    // With a grace period of zero, the object is deleted immediately and the node gets a stop request. If the node is
+    // unreachable, its next report is answered with `unknown`, and it then removes the pod. While a finalizer holds the
+    // object, its status still tracks the termination.
     forced: {
       entry: { type: 'stop', params: ({ context }) => ({ node: nodeOf(context.object) }) },
       always: { guard: 'isLetGo', target: 'gone' },

@@ -1,5 +1,5 @@
-// What a host knows of the nodes and of the pods on them, for placement: kept up to date by the view, never
-// listed. It may be a little behind; the node's own answer to an offer corrects it.
+// The scheduler's cache of nodes and their pods on one host. The view updates it incrementally. It can lag slightly, so
+// the node's reply to an offer is authoritative.
 
 import { hashOf, idOfKey, keyOf } from '../../messaging/identity.ts';
 import type { Node } from '../../schemas/node.ts';
@@ -28,7 +28,7 @@ import { type Wanted, wantedOf } from './scheduling/wanted.ts';
 
 const tables = new WeakMap<View, NodeTable>();
 
-/** The table of this process; made with the first question. */
+/** Returns the table for this view, creating it on first use. */
 export function nodeTableOf(view: View): NodeTable {
   let table = tables.get(view);
   if (!table) {
@@ -47,7 +47,7 @@ export class NodeTable implements Scene {
   private readonly candidates = new Map<string, Candidate>();
   private readonly images = new Map<string, number>();
   private readonly nominations = new Nominations();
-  /** Revisions of the records whose pods are counted although the view does not show them placed. */
+  /** By key: the record revision of each assumed pod, which is counted although the view does not show it as bound. */
   private readonly expected = new Map<string, number>();
   private readonly listeners = new Set<(stir: Stir) => void>();
   readonly storage: StorageTable;
@@ -60,7 +60,7 @@ export class NodeTable implements Scene {
     view.onEach([...FOLLOWED, ...STORAGE], (change) => this.take(change));
   }
 
-  /** Tells of what may help a pod that no node took, after it was taken in. Returns the way to stop. */
+  /** Calls the listener after each change that may make a pod schedulable. Returns a function that unsubscribes. */
   onStir(listener: (stir: Stir) => void): () => void {
     this.listeners.add(listener);
     return () => this.listeners.delete(listener);
@@ -112,9 +112,10 @@ export class NodeTable implements Scene {
   }
 
   /**
-   * Counts a pod as placed before the view shows it, so that the next one sees the node fuller: until the view shows
-   * a later record of it than the one of revision `fence`, which is being placed. One of which it shows that already
-   * is not counted: nothing would ever take the count back. Returns the way to take it back when the node refuses.
+   * Assumes a pod on a node before the view shows its binding, so that the next pod sees the resources as used. The
+   * assumption lasts until the view shows a record of the pod that is newer than `fence`. If the view already does, the
+   * pod is not counted, since nothing would remove it again. Returns a function that undoes the assumption if the node
+   * refuses.
    */
   expect(pod: { namespace: string; name: string }, wanted: Wanted, node: string, fence: number): () => void {
     const key = keyOf({ plural: 'pods', ...pod });
@@ -146,7 +147,7 @@ export class NodeTable implements Scene {
     this.nominations.assume(nominatedOf(key, wanted, victims, Number.POSITIVE_INFINITY), fence);
   }
 
-  /** Leaves out a pod that already counts as placed there, because its offer is in flight. */
+  /** Omits a pod that already counts as placed on the node, because its offer is in flight. */
   nominated(node: string): readonly Nominated[] {
     const all = this.nominations.on(node);
     return all.length === 0 ? all : all.filter(({ key }) => this.placed.get(key)?.node !== node);
@@ -192,7 +193,7 @@ export class NodeTable implements Scene {
     for (const name of before?.images.keys() ?? []) this.countImage(name, -1);
     if (!node) {
       this.candidates.delete(key);
-      // Room that was being made there is gone, and there is one place fewer to spread over.
+      // Nominations for this node are now void, and there may be one topology domain fewer.
       this.stir({ help: 'node', node: idOfKey(key).name });
       return;
     }
@@ -212,13 +213,13 @@ export class NodeTable implements Scene {
     this.takeNominated(key, record, revision);
     const before = this.placed.get(key);
     const after = record && this.placedIn(key, record, revision, before);
-    // The record that is being placed, as it was before its node was asked.
+    // This record predates the offer, so the pod stays assumed.
     if (!after && before && revision <= (this.expected.get(key) ?? 0)) return;
     this.expected.delete(key);
     if (!before && !after) return;
     this.placed.set(key, after);
     if (before && before.node !== after?.node) this.stir({ help: 'room', node: before.node });
-    // A pod of higher priority may have taken the room of a nominated one.
+    // A pod of higher priority may have taken the resources freed for a nominated pod.
     if (after && after.boundAt === revision && this.nominations.on(after.node).length > 0)
       this.stir({ help: 'room', node: after.node });
     if (!before || !after || !countsAlike(before, after)) this.stir({ help: 'pods' });
@@ -240,14 +241,14 @@ export class NodeTable implements Scene {
   }
 }
 
-/** The same to pods that look for a node. */
+/** True when the node has not changed in any way that affects which pods fit. */
 function takesAlike(before: Candidate, after: Candidate): boolean {
   const { used: _was, images: _had, ...former } = before;
   const { used: _is, images: _has, ...latter } = after;
   return sameJson(former, latter);
 }
 
-/** The same to the rules of other pods. */
+/** True when the pod has not changed in any way that affects other pods' affinity or spread rules. */
 function countsAlike(before: Placed, after: Placed): boolean {
   const { uid, node, isEnding, standing, labels } = before;
   return (
@@ -259,7 +260,7 @@ function countsAlike(before: Placed, after: Placed): boolean {
   );
 }
 
-/** An ended or unbound pod uses nothing. */
+/** A finished or unbound pod uses no resources. */
 function nodeOfLiving({ spec, status }: Pod): string | undefined {
   const nodeName = spec?.nodeName;
   return nodeName && !isTerminalPhase(status?.phase) ? nodeName : undefined;
@@ -290,7 +291,7 @@ function placedOf(
   };
 }
 
-/** What cannot be read is not there to be promised. */
+/** An invalid quantity counts as zero. */
 function amount(text: string | undefined, read: (text: string) => number): number {
   return text !== undefined && parseQuantity(text).ok ? read(text) : 0;
 }

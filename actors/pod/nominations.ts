@@ -1,4 +1,4 @@
-// The nominated pods that a host knows: those in its view, and those that it is about to store. Pure.
+// Tracks the nominated pods on a host: those in its view, and those that it is about to store. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PodContext } from './context.ts';
 import type { Nominated } from './scheduling/scene.ts';

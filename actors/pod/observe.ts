@@ -1,5 +1,5 @@
-// What a Pod reconciles: the health of its node, the claims of its ephemeral volumes, its turn in the queue of
-// unschedulable pods, and its garbage collection. A running pod on a healthy node gets no reconcile message.
+// The inputs of a Pod's reconcile: the health of its node, the claims of its ephemeral volumes, the queue of
+// unschedulable pods, and pod garbage collection. A running pod on a healthy node gets no reconcile message.
 
 import type { AnyEventObject } from 'xstate';
 import { keyOf } from '../../messaging/identity.ts';

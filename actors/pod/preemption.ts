@@ -10,16 +10,16 @@ import { type Budget, cheapest, isNominationValid, remainingVictims } from './sc
 import type { Wanted } from './scheduling/wanted.ts';
 
 export interface Plan {
-  /** The node whose room is to be the pod's. */
+  /** The node on which resources are reserved for the pod. */
   readonly nominated?: string;
   readonly victims?: readonly Placed[];
-  /** What is said of it; undefined when there is a plan. */
+  /** Why the pod does not preempt, for the FailedScheduling message. Undefined when it does. */
   readonly words?: string;
 }
 
 export const NEVER = 'not eligible due to preemptionPolicy=Never.';
 const WAITING = 'not eligible due to a terminating pod on the nominated node.';
-/** Attempts for which a preemptor waits for those ahead of it. Their back-off outlasts a shard takeover. */
+/** Attempts for which a preemptor waits for the preemptors ahead of it. The backoff outlasts a shard takeover. */
 const PATIENT_ATTEMPTS = 3;
 
 export function planOf(
@@ -39,7 +39,7 @@ export function planOf(
   return preemption ? { nominated: preemption.node, victims: preemption.victims } : {};
 }
 
-/** A pod keeps its nomination for as long as the room will suffice, even if the node has not released it yet. */
+/** A pod keeps its nomination while it will fit on that node, even if the victims have not terminated yet. */
 export function keptNomination(pod: Wanted, table: NodeTable): Plan {
   const victims = remainingVictims(pod, table);
   if (!victims) return {};
@@ -48,14 +48,14 @@ export function keptNomination(pod: Wanted, table: NodeTable): Plan {
 }
 
 /**
- * The pods to evict now, given a view that shows the pod's nomination and so all earlier ones. None if the nomination
- * lost to one of those: the Waker then has the pod scheduled again.
+ * Returns the pods to evict now. The view must show the pod's nomination, and therefore all earlier ones. Returns none
+ * if an earlier nomination won; the scheduling queue then retries the pod.
  */
 export function confirmedVictims(pod: Wanted, table: NodeTable, attempts: number): readonly Placed[] {
   const own = nominationOf(pod, table);
   if (!own) return [];
   const ahead = aheadOf(pod, table, own.node, table.nominated(own.node));
-  // A pod ahead that lost may move to another node, and would leave room unused that was freed for it here.
+  // A pod ahead with an invalid nomination may move to another node, leaving the resources freed for it here unused.
   if (attempts <= PATIENT_ATTEMPTS && !ahead.every((other) => isNominationValid(other, table))) return [];
   return (remainingVictims(pod, table) ?? []).filter(({ isEnding }) => !isEnding);
 }

@@ -1,4 +1,4 @@
-// What a pod asks of a node, in numbers and names: the message of an offer is made of it. Pure.
+// Computes the resources and host ports that a pod requests, in the form that an offer sends to a node. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
 import { isSidecar, podRequest } from '../../schemas/pod/amounts.ts';
 import type { Container } from '../../schemas/pod/container.ts';
@@ -22,7 +22,7 @@ export function requestsOf(pod: KubeObject): PodRequests {
   };
 }
 
-/** Huge pages and devices, which only some machines have. */
+/** Returns the requests for huge pages and extended resources, such as devices. */
 function extendedOf(spec: PodSpec, containers: readonly Container[]): Record<string, number> | undefined {
   const names = new Set<string>();
   for (const { resources } of containers) {

@@ -1,4 +1,4 @@
-// The `run` message that a pod sends to its node.
+// Builds the `run` request that a Pod actor sends to its node.
 
 import { keyOf } from '../../messaging/identity.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -14,7 +14,10 @@ export function runOrder({ object, fence }: EffectScope<Pod>): object {
   return { pod: Object.assign({}, object, { spec: split.spec }), fence, automount: split.automount };
 }
 
-/** Nobody sees the API's warning when a controller creates the pod. */
+/**
+ * Records an Event for a missing ServiceAccount, since users do not see the API warning when a controller creates the
+ * pod.
+ */
 export function noteMissingAccount(scope: EffectScope<Pod>): void {
   const name = accountOf(scope.object.spec!);
   const { namespace } = scope.self;

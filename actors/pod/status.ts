@@ -1,5 +1,5 @@
-// What users see of a pod: the node's report, joined with what only the Pod actor knows (its placement). Also
-// what of a report is news. Pure.
+// Builds a pod's API status from the node's report and the Pod actor's scheduling state, and derives the fact to
+// announce for a status change. Pure.
 import { isTerminalPhase } from '../../schemas/pod/phase.ts';
 import { qosClassOf } from '../../schemas/pod/qos.ts';
 import { timestamp } from '../../schemas/time.ts';
@@ -82,13 +82,13 @@ export function isEnded(status: ReportedStatus): boolean {
   return isTerminalPhase(status.phase);
 }
 
-/** What is known of a pod when facts are made of it: its report, and whether it is ready by its gates, too. */
+/** The state from which facts are derived: the node's report, and the Ready condition including readiness gates. */
 export interface Known {
   readonly reported: ReportedStatus | undefined;
   readonly ready: Condition | undefined;
 }
 
-/** The news in a change, in one past participle; undefined when it is none. */
+/** Returns the name of the fact that a status change announces, or undefined if there is none. */
 export function factOf(
   { reported: before, ready: wasReady }: Known,
   { reported: after = {}, ready }: Known,

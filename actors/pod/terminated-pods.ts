@@ -22,7 +22,7 @@ interface Terminated {
 class TerminatedPods {
   private readonly host: SourceHost;
   private readonly notify: Notify;
-  /** Without those that are already being deleted. */
+  /** Terminated pods, excluding those that are already being deleted. */
   private readonly pods = new Map<string, Terminated>();
   private readonly excess = new Set<string>();
   private readonly unsubscribe: () => void;
@@ -39,7 +39,7 @@ class TerminatedPods {
     this.timer?.cancel();
   }
 
-  /** The deletion of this pod, if it is in excess. */
+  /** Returns the delete event for this pod if it exceeds the threshold. */
   deletionOf(key: string): AnyEventObject | undefined {
     if (!this.excess.has(key) || this.excessCount === 0) return undefined;
     const preconditions = { uid: this.pods.get(key)!.uid };

@@ -1,6 +1,5 @@
-// `why` a pod is where it is, or nowhere: what every node says to it and how good each would be, as this host
-// sees them now; and what was decided when it was bound. Only tells: nothing is asked of nodes and nothing
-// changes.
+// The `why` verb, which explains a pod's placement. It reports each node's current filter result and score from this
+// host's view, and the decision made at binding. It is read-only and sends nothing to nodes.
 
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
 import type { Decided, NodeVerdict, PlacementReport } from '../../schemas/placement-report.ts';
@@ -32,7 +31,7 @@ function reportOf({ object, actor }: ActorRecord<Pod>, view: View): PlacementRep
   const { pinned, ...context } = actor.context as unknown as PodContext;
   const table = nodeTableOf(view);
   const self = table.placed.get(keyOf({ plural: 'pods', namespace, name }));
-  // As if it were nowhere yet, and free to go anywhere unless its user has named the node.
+  // Evaluate the pod as if it were unbound, and free to use any node unless the user set `nodeName`.
   const { nodeName: bound, ...free } = wantedOf(object);
   const wanted: Wanted = pinned || context.scheduledAt === undefined ? { ...free, nodeName: bound } : free;
   const scene = without(table, self ? [self] : []);
@@ -75,7 +74,7 @@ function withVictims(verdict: NodeVerdict, pod: Wanted, table: NodeTable, budget
   return names ? { ...verdict, victims: names } : verdict;
 }
 
-/** Best first, then the others by name. */
+/** Lists feasible nodes by descending score, then the others by name. */
 function verdicts(
   wanted: Wanted,
   scene: Scene,

@@ -1,4 +1,4 @@
-// The actor of a PodDisruptionBudget: its machine, events and status tied together for the kernel.
+// Defines the PodDisruptionBudget kind from its machine, events and status.
 
 import { disruptionBudgetKind } from '../../../schemas/disruption-budget.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
@@ -15,7 +15,7 @@ export const PodDisruptionBudget = defineKind({
   watches: WATCHES,
   observe: observePods,
   status: budgetStatus,
-  // The record before the event decides, as it did for the machine.
+  // The reply is computed from the record before the event, as the machine's decision was.
   answer: (event, record) => {
     if (event.type !== 'budget.claim') return undefined;
     const { free: _free, ...answer } = verdictOn(

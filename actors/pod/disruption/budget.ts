@@ -1,5 +1,5 @@
-// The rules of a disruption budget, as Kubernetes' disruption controller and its eviction have them: how many pods have
-// to stay, how many may leave, and what is said to one that may not. Pure.
+// Disruption budget rules, following Kubernetes' disruption controller and Eviction API: how many pods must stay
+// healthy, how many may be evicted, and the reason given for a refused eviction. Pure.
 import type { BudgetSpec, DisruptionBudget } from '../../../schemas/disruption-budget.ts';
 import { shareOf } from '../../../schemas/share.ts';
 import { timestamp } from '../../../schemas/time.ts';
@@ -8,34 +8,34 @@ import type { BudgetClaim, ClaimAnswer, Counted } from './events.ts';
 
 interface Disrupted {
   readonly uid: string;
-  /** Epoch milliseconds of the grant. */
+  /** Time at which the eviction was granted, in epoch milliseconds. */
   readonly at: number;
 }
 
 export interface BudgetContext {
   readonly object: DisruptionBudget;
   readonly counted?: Counted;
-  /** Pods that were granted to leave and that the view does not show leaving yet, by name. */
+  /** By name: pods whose eviction was granted but that the view does not show as terminating yet. */
   readonly disrupted: Readonly<Record<string, Disrupted>>;
-  /** Epoch milliseconds of the last time when disruptions became possible or impossible. */
+  /** Time at which the DisruptionAllowed condition last changed, in epoch milliseconds. */
   readonly turnedAt?: number;
 }
 
-/** One that was granted to leave and has not begun to within this is taken for one that stays. */
+/** A granted eviction expires if the pod has not started terminating within this time. */
 export const DISRUPTION_MS = 120_000;
-/** Grants that nobody has made use of: more are a fault. */
+/** Limit on granted evictions that have not been carried out. Reaching it indicates a bug. */
 const MOST_DISRUPTED = 2_000;
 const RETRY_SECONDS = 10;
 
-/** A pod's controller, and how many pods it is to have; undefined when nobody knows. */
+/** A pod's controller and its desired replicas, which are undefined when unknown. */
 export interface Controller {
   readonly uid: string;
   readonly replicas: number | undefined;
 }
 
 /**
- * How many pods there should be. A share, or a number that may be missing, says nothing of pods that nobody would
- * replace: each one that leaves would make the next one's leave lawful. So such pods need a controller.
+ * Computes the expected number of pods. A percentage or `maxUnavailable` requires every pod to have a controller:
+ * otherwise each eviction would lower the total and so permit the next one.
  */
 export function expectedOf(
   { minAvailable, maxUnavailable }: BudgetSpec,
@@ -73,12 +73,12 @@ export function desiredOf({ minAvailable, maxUnavailable }: BudgetSpec, expected
   return minAvailable === undefined ? 0 : shareOf(minAvailable, expected, 'up');
 }
 
-/** True when the count is of the budget as it is now. */
+/** True when the pods were counted for the budget's current generation. */
 export function isCurrent({ object, counted }: BudgetContext): boolean {
   return (counted?.generation ?? 0) >= (object.metadata.generation ?? 1);
 }
 
-/** What a pod that is asked to leave is told. `free`: it takes nothing from the budget. */
+/** Decides whether a pod may be evicted. `free` means that the decision does not consume the budget. */
 export function verdictOn(
   { pod, uid, ready }: Omit<BudgetClaim, 'type'>,
   context: BudgetContext,
@@ -107,7 +107,7 @@ export function verdictOn(
   };
 }
 
-/** Those who were granted to leave and have not begun to. */
+/** Returns the unexpired grants of pods that have not started terminating. */
 export function stillDisrupted(
   disrupted: BudgetContext['disrupted'],
   { present }: Pick<Counted, 'present'>,

@@ -101,7 +101,7 @@ function podOf(pod: KubeObject): KnownPod {
   return { name, uid, labels, isEnding, isReady: isPodReady(pod), controller: controllerOf(pod) };
 }
 
-/** A selector that cannot be read selects nothing; the rules keep such a one out. */
+/** An invalid selector selects nothing. Validation normally rejects it earlier. */
 export function selectorIn(object: Pick<KubeObject, 'spec'>): Selector {
   try {
     return orThrow(selectorOf(labelSelectorIn(object)));

@@ -1,18 +1,19 @@
-// What the actor of a PodDisruptionBudget hears, beside the kernel's own events. Wire codec and machine event in one.
+// Events of the PodDisruptionBudget actor, in addition to the kernel's. Each codec defines both the wire format and the
+// machine event.
 import * as t from 'io-ts';
 
 /** The pods that a budget selects, as the view shows them at `revision`. */
 export const Counted = t.type(
   {
-    /** Of the budget whose selector was used. */
+    /** Generation of the budget whose selector was used. */
     generation: t.number,
     revision: t.number,
     expected: t.number,
-    /** Uids, by name, of pods that are there and not on their way out. */
+    /** UIDs, by name, of the pods that are not terminating. */
     present: t.record(t.string, t.string),
-    /** Names of those that are ready. */
+    /** Names of the pods in `present` that are ready. */
     healthy: t.array(t.string),
-    /** Why it cannot be said how many there should be; empty: it can. */
+    /** Why the expected number of pods could not be computed. Empty on success. */
     fault: t.string,
   },
   'Counted',
@@ -21,14 +22,14 @@ export type Counted = t.TypeOf<typeof Counted>;
 
 export const BudgetCounted = t.type({ type: t.literal('budget.counted'), counted: Counted }, 'BudgetCounted');
 
-/** A pod is asked to leave: may it? Granted once, however often it is asked. */
+/** Requests permission to evict a pod. Repeated requests for one pod consume the budget only once. */
 export const BudgetClaim = t.type(
   { type: t.literal('budget.claim'), pod: t.string, uid: t.string, ready: t.boolean },
   'BudgetClaim',
 );
 export type BudgetClaim = t.TypeOf<typeof BudgetClaim>;
 
-/** Answer to a claim; `cause` says why not. */
+/** Reply to an eviction request. `cause` gives the reason for a refusal. */
 export const ClaimAnswer = t.intersection(
   [
     t.type({ granted: t.boolean }),
@@ -49,5 +50,5 @@ export interface KernelEvent {
     | 'disruption.expired';
 }
 
-/** Every event also carries `at`, epoch milliseconds, given by the kernel. */
+/** The kernel adds `at`, in epoch milliseconds, to every event. */
 export type BudgetEvent = (t.TypeOf<typeof BudgetEvent> | KernelEvent) & { readonly at: number };

@@ -1,5 +1,5 @@
-// The verb `evict` of pods: a pod is asked to leave, which its disruption budget may refuse. The budget is asked first
-// and grants by its own commit; then the pod is told. Repeating it does no harm: a pod is granted to leave once.
+// The `evict` verb of pods. The pod's disruption budget first commits a grant or refuses, and then the pod receives the
+// eviction. It is idempotent: a pod consumes the budget only once.
 
 import { type ActorId, keyOf } from '../../../messaging/identity.ts';
 import { wasApplied } from '../../../messaging/outcome.ts';
@@ -26,7 +26,7 @@ interface DeleteOptions {
 const VIOLATES = "Cannot evict pod as it would violate the pod's disruption budget.";
 const BUDGETS = 'poddisruptionbudgets';
 
-/** The body is a `policy/v1` Eviction, or nothing. Errors: `TOO_MANY_REQUESTS` when the budget refuses. */
+/** The body is an optional `policy/v1` Eviction. Errors: `TOO_MANY_REQUESTS` when the budget refuses. */
 export const evictPod: OwnVerb = async (id, given, host, request) => {
   await evict(id, given, host, request)
     .catch((error: unknown) => settleRefusal(host.router, id, 'pod.evict', request, error))
@@ -105,7 +105,7 @@ function checkPreconditions(
   throw new TroupeError('CONFLICT', `Operation cannot be fulfilled on ${plural} "${name}": ${what}`);
 }
 
-/** One that waits, has ended or is leaving is missed by nobody. */
+/** Budgets do not protect pods that are pending, finished or terminating. */
 function isBudgeted({ metadata, status }: Pick<Pod, 'metadata' | 'status'>): boolean {
   const { phase = 'Pending' } = status ?? {};
   return metadata.deletionTimestamp === undefined && phase !== 'Pending' && !isTerminalPhase(phase);
@@ -140,7 +140,7 @@ async function verdictNow(
   return verdictOn(asked, context as BudgetContext);
 }
 
-/** The one budget that selects the pod, as of now. */
+/** Returns the one budget that selects the pod, after the view has caught up with the store. */
 async function budgetOf(
   { namespace }: ActorId,
   { metadata }: KubeObject,

@@ -1,6 +1,5 @@
-// The decisions of a disruption budget: it takes in how many pods there are, and grants them to leave one by one. Each
-// grant is a commit of its own, so that two who ask at the same time never both get the last one. It never touches the
-// world.
+// State machine of a PodDisruptionBudget. It stores pod counts and grants evictions one at a time. Each grant is a
+// separate commit, so two concurrent requests never both get the last allowed disruption. Pure.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -9,7 +8,7 @@ import { effect, eventOf, kernelEffect } from '../../kernel/registry/machine-typ
 import { type BudgetContext, DISRUPTION_MS, stillDisrupted, sumsOf, verdictOn } from './budget.ts';
 import type { BudgetEvent } from './events.ts';
 
-/** The context after a change, with the time at which disruptions became possible or impossible. */
+/** Adds the transition time to a context change that alters whether disruptions are allowed. */
 function turned(before: BudgetContext, change: Partial<BudgetContext>, at: number): Partial<BudgetContext> {
   const was = sumsOf(before).disruptionsAllowed > 0;
   const is = sumsOf({ ...before, ...change }).disruptionsAllowed > 0;
@@ -37,7 +36,7 @@ export const budgetMachine = setup({
       const disrupted = { ...context.disrupted, [pod]: { uid, at: event.at } };
       return turned(context, { disrupted }, event.at);
     }),
-    /** The next grant that nobody makes use of lapses then. */
+    /** Sets a timer for the expiry of the oldest unused grant. */
     watchGrants: enqueueActions(({ context, event, enqueue }) => {
       const times = Object.values(context.disrupted).map(({ at }) => at);
       enqueue.cancel('disruption.expired');
@@ -57,7 +56,7 @@ export const budgetMachine = setup({
     }),
   },
   guards: {
-    /** What a view that is behind the one before shows is not news: it may show again who has left. */
+    /** Ignores unchanged counts, and counts from an older view revision, which may still include deleted pods. */
     isNews: ({ context, event }) => {
       const { counted } = eventOf(event, 'budget.counted');
       const { revision = -1, ...before } = context.counted ?? {};

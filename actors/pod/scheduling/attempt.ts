@@ -9,9 +9,9 @@ import { helpsAgainst } from './helps.ts';
 import { answered, explain, type Rank, type Refusal, reasonsOf, wontTake } from './refusals.ts';
 import type { Wanted } from './wanted.ts';
 
-/** Nodes asked in one attempt; the rest wait for the next. */
+/** Nodes tried in one scheduling attempt. */
 const OFFERS = 5;
-/** Characters that a pod keeps of what other nodes said. */
+/** Limit, in characters, on the stored reasons why other nodes were filtered out. */
 const REASONS_KEPT = 1_024;
 
 export interface Attempt {
@@ -64,7 +64,7 @@ function refusalsOf({ refused }: Choice, rejections: Rejections): Map<string, Re
   return refusals;
 }
 
-/** What the pod keeps of the decision: little, since every record carries it. */
+/** Summarizes the scheduling decision. The summary is small, since every Pod record stores it. */
 function decisionOf(
   { ranked, fitting, refused: first }: Choice,
   refused: ReadonlyMap<string, Refusal>,

@@ -1,6 +1,5 @@
-// Pods side by side on one node: whom a pod repels there, in a form that travels with its offer, so that the
-// node, which alone knows what it has promised, never promises to both of two pods of which one repels the
-// other. Pure.
+// Anti-affinity between pods on one node, in a form that is sent with an offer. Only the node knows its reservations,
+// so it uses this to avoid accepting two pods that conflict. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { RepelledPods } from '../../../schemas/protocols/node.ts';
@@ -10,14 +9,14 @@ import type { Labels } from './scene.ts';
 
 export const TOO_NEAR = "node(s) didn't match pod anti-affinity rules";
 
-/** A pod as its neighbours see it. */
+/** The fields of a pod that the node's anti-affinity check needs. */
 export interface Beside {
   readonly namespace: string;
   readonly labels: Labels;
   readonly repels: readonly RepelledPods[];
 }
 
-/** True when one repels the other. */
+/** True when the anti-affinity of either pod selects the other. */
 export function standsAgainst(one: Beside, other: Beside): boolean {
   return isAmong(one.repels, other) || isAmong(other.repels, one);
 }
@@ -31,8 +30,8 @@ function isAmong(repelled: readonly RepelledPods[], { namespace, labels }: Besid
 }
 
 /**
- * Whom the pod repels on a node with these labels: all that it repels in any place the node is in.
- * `namespacesOf` finds the namespaces that a term names by their labels.
+ * Returns the pod's anti-affinity terms that apply on a node with these labels: those whose topology key the node has.
+ * `namespacesOf` resolves a term's namespace selector.
  */
 export function repelledOn(
   rules: PodRules | undefined,
@@ -58,7 +57,7 @@ export function repelledOn(
 
 const HOSTNAME = 'kubernetes.io/hostname';
 
-/** As far as the pod itself tells: namespaces that a rule names by their labels are known to hosts alone. */
+/** Uses only the pod's own spec. Namespace selectors are ignored, since only hosts can resolve them. */
 export function besideOf({ metadata, spec }: KubeObject): Beside {
   const { namespace = '', labels = {} } = metadata;
   const rules = rulesOf((spec ?? {}) as PodSpec, { namespace, labels });

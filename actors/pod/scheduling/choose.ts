@@ -1,6 +1,6 @@
-// Where a pod should go: a pure function of the pod and the scene as this host sees it. It only ranks; the
-// node itself grants or refuses, since it alone knows what it has promised. Filters and scores, their order
-// and their weights are those of Kubernetes' scheduler, and the words of refusals are its own.
+// Filters and ranks nodes for a pod, as a pure function of the pod and this host's snapshot. The ranking is only a
+// proposal: the node accepts or refuses the pod, since only the node knows its reservations. The filters and scores,
+// their order and weights, and the failure messages follow kube-scheduler.
 import { hashOf } from '../../../messaging/identity.ts';
 import { imageLocality } from './images.ts';
 import { nodeAffinity, nodeName, preferredNodes } from './node-affinity.ts';
@@ -15,7 +15,7 @@ import { nodeUnschedulable, softTaints, taintToleration } from './taints.ts';
 import { volumePlaces } from './volumes.ts';
 import type { Wanted } from './wanted.ts';
 
-/** Asked in this order; the first that has something against a node is its refusal. */
+/** Filters run in this order. The first one that rejects a node gives the reason. */
 export const FILTERS: Readonly<Record<string, Filter>> = {
   NodeUnschedulable: nodeUnschedulable,
   TaintToleration: taintToleration,
@@ -42,22 +42,22 @@ const ALL_FILTERS = Object.values(FILTERS);
 const RULE_FILTERS = [volumePlaces, topologySpread, interPodAffinity];
 const ALL_SCORES = Object.values(SCORES);
 
-/** A node that may take the pod. */
+/** A feasible node and its score. */
 export interface Fitting {
   readonly node: Candidate;
   readonly score: number;
 }
 
 export interface Choice {
-  /** The best of the nodes that may take it, best first. */
+  /** The highest-scoring feasible nodes, best first. */
   readonly ranked: readonly Fitting[];
-  /** All that may, in no order. */
+  /** All feasible nodes, unordered. */
   readonly fitting: readonly Candidate[];
-  /** Why each other node may not. */
+  /** By node name: why each other node was filtered out. */
   readonly refused: ReadonlyMap<string, Refusal>;
 }
 
-/** `most`: how many of the best are wanted in order. */
+/** `limit` is the maximum number of ranked nodes to return. */
 export function choose(pod: Wanted, scene: Scene, most = Number.POSITIVE_INFINITY): Choice {
   const refusalOf = refuser(pod, scene);
   const fitting: Candidate[] = [];
@@ -71,7 +71,9 @@ export function choose(pod: Wanted, scene: Scene, most = Number.POSITIVE_INFINIT
   return { ranked: bestOf(pod, scene, scored, most), fitting, refused };
 }
 
-/** Like kube-scheduler, a large cluster scores only some nodes. A pod that may prefer particular ones gets all. */
+/**
+ * Like kube-scheduler, scores only a sample of a large cluster. All nodes are scored for a pod with node preferences.
+ */
 function sampleOf(pod: Wanted, nodes: readonly Candidate[]): readonly Candidate[] {
   const hasPreferences = pod.nodeAffinity || pod.rules || pod.nominated || pod.spread.length > 0;
   if (hasPreferences || nodes.length <= 2 * SAMPLE_NODES) return nodes;
@@ -84,8 +86,8 @@ function sampleOf(pod: Wanted, nodes: readonly Candidate[]): readonly Candidate[
 type Check = (node: Candidate) => Refusal | undefined;
 
 /**
- * Why the pod cannot be bound to a node now. As in kube-scheduler, it has to fit both with and without the nominated
- * pods ahead of it. A pod that names its node is checked for that name only.
+ * Returns a check that reports why the pod cannot be bound to a node now. As in kube-scheduler, the pod must fit both
+ * with and without the nominated pods ahead of it. A pod that sets `nodeName` is checked only against that name.
  */
 export function refuser(pod: Wanted, scene: Scene): Check {
   const named = nodeName(pod, scene);
@@ -98,7 +100,10 @@ export function refuser(pod: Wanted, scene: Scene): Check {
   return (node) => now(node) ?? (node.name === pod.nominated ? own : other)!(node);
 }
 
-/** Why the pod will not fit on its nominated node, once the nominated pods ahead of it are bound. */
+/**
+ * Returns a check that reports why the pod will not fit on its nominated node once the nominated pods ahead of it are
+ * bound.
+ */
 export function nominationRefuser(pod: Wanted, scene: Scene): Check {
   const later = hasRulesWithNominated(pod, scene) ? laterScene(pod, scene, pod.nominated) : scene;
   return checkOf(ALL_FILTERS, pod, later);
@@ -119,7 +124,7 @@ function checkOf(filters: readonly Filter[], pod: Wanted, scene: Scene): Check {
   };
 }
 
-/** Keeps the best few in one pass instead of sorting all nodes. */
+/** Selects the top nodes in one pass instead of sorting all of them. */
 function bestOf(pod: Wanted, scene: Scene, nodes: readonly Candidate[], most: number): readonly Fitting[] {
   const totals = totalsOf(pod, scene, nodes);
   const lot = hashOf(pod.uid);
@@ -156,7 +161,7 @@ function totalsOf(pod: Wanted, scene: Scene, nodes: readonly Candidate[]): Float
   return totals;
 }
 
-/** What each score gives each of these nodes, weights included: for people. */
+/** Returns the weighted score of each plugin for each node, for display. */
 export function scoreParts(
   pod: Wanted,
   scene: Scene,

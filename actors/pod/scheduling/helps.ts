@@ -1,11 +1,13 @@
-// Which kinds of change can help a pod that no node takes: a hint for each reason there is against it, so that the
-// many that wait are not all looked at for everything that happens. Pure.
+// Maps each scheduling failure reason to the kinds of change that can resolve it, like kube-scheduler's queueing hints.
+// This avoids retrying every unschedulable pod on every change. Pure.
 import type { Refusal } from './refusals.ts';
 
 /**
- * `node`: one comes, or its spec, labels, taints or allocatable change. `room`: a pod leaves a node, or a promise is
- * taken back. `pods`: other pods come, go, or have other labels. `namespaces`: their labels change. `volumes`: volumes,
- * claims or classes come, go or change.
+ * - `node`: a node is added, or its spec, labels, taints or allocatable resources change.
+ * - `room`: a pod leaves a node, or a reservation is released.
+ * - `pods`: other pods are added, removed or relabelled.
+ * - `namespaces`: namespace labels change.
+ * - `volumes`: volumes, claims or StorageClasses are added, removed or changed.
  */
 export const HELPS = ['node', 'room', 'pods', 'namespaces', 'volumes'] as const;
 export type Help = (typeof HELPS)[number];
@@ -20,7 +22,7 @@ const BY_REASON: readonly (readonly [RegExp, readonly Help[]])[] = [
   [/did not answer|were not asked yet/, ['node', 'room']],
 ];
 
-/** What can help against all this; a reason of which nothing is known may be helped by anything. */
+/** Returns the hints for these refusals. An unknown reason matches every kind of change. */
 export function helpsAgainst(refusals: Iterable<Refusal>): Help[] {
   const helps = new Set<Help>(['node']);
   for (const reason of new Set([...refusals].flatMap(({ reasons }) => reasons))) {

@@ -1,17 +1,19 @@
-// Images already on a node: what need not be pulled, the larger and the more widely spread the better. Pure.
+// The ImageLocality score: prefers nodes that already have the pod's images, weighted by image size and spread. Pure.
 import { parseImageName } from '../../../schemas/pod/image-name.ts';
 import type { Score } from './plugin.ts';
 
 const MEGABYTE = 1_000_000;
-/** Less than this is not worth choosing a node for; more than this, for each image, makes no difference. */
+/** Totals below the minimum score zero. Sizes above the maximum per image do not raise the score. */
 const LEAST_BYTES = 23 * MEGABYTE;
 const MOST_BYTES = 1_000 * MEGABYTE;
 
-/** Names that were made full lately: pods come by the hundred with the same ones. */
+/** Cache of normalized image names, since many pods use the same images. */
 const known = new Map<string, string>();
 const MOST_KNOWN = 1_000;
 
-/** `nginx` is `docker.io/library/nginx:latest`. What is no name stays as it is. */
+/**
+ * Normalizes an image name: `nginx` becomes `docker.io/library/nginx:latest`. An invalid name is returned unchanged.
+ */
 export function fullImageName(image: string): string {
   const before = known.get(image);
   if (before !== undefined) return before;
@@ -29,7 +31,7 @@ function madeFull(image: string): string {
 }
 
 export const imageLocality: Score = ({ images }, scene, nodes) => {
-  // An image that few nodes have counts for less, or all of its pods would gather there.
+  // An image that few nodes have weighs less. Otherwise all of its pods would land on those nodes.
   const weights = images.map((name) => scene.nodesWithImage(name) / Math.max(1, scene.nodeCount));
   if (weights.every((weight) => weight === 0)) return undefined;
   const most = MOST_BYTES * images.length;

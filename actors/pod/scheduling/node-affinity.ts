@@ -1,4 +1,4 @@
-// Which nodes a pod asks for: by name, by labels, by required and preferred node affinity. Pure.
+// Filters and scores nodes by `nodeName`, `nodeSelector`, and required and preferred node affinity. Pure.
 import { isSelectedBy, matchesTerm } from '../../../schemas/pod/node-selector.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import type { Filter, Score } from './plugin.ts';
@@ -26,7 +26,7 @@ function asksForNodes({ nodeSelector, nodeAffinity: affinity }: Wanted): boolean
   return false;
 }
 
-/** True when the node has what the pod's selector and required affinity ask for. */
+/** True when the node matches the pod's `nodeSelector` and required node affinity. */
 export function isAskedFor({ nodeSelector, nodeAffinity: affinity }: Wanted, node: Candidate): boolean {
   for (const key in nodeSelector) if (node.labels[key] !== nodeSelector[key]) return false;
   const required = affinity?.requiredDuringSchedulingIgnoredDuringExecution;

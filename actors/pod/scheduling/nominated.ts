@@ -1,4 +1,5 @@
-// Which nominated pods a pod has to leave room for, and the scene in which those already run on their nodes. Pure.
+// Determines the nominated pods for which a pod must leave resources free, and builds the snapshot in which they are
+// already bound. Pure.
 import { selects } from './pod-set.ts';
 import type { PodRules } from './rules.ts';
 import type { Candidate, Used } from './scene.ts';
@@ -7,8 +8,9 @@ import { addTo, usedWith } from './used.ts';
 import type { Wanted } from './wanted.ts';
 
 /**
- * The nominated pods of equal or higher priority, as in kube-scheduler. On its own nominated node, a pod ignores
- * equals that were nominated later. Two that do not fit together would otherwise block each other.
+ * Returns the nominated pods of equal or higher priority, as in kube-scheduler. On its own nominated node, a pod
+ * ignores pods of equal priority that were nominated later. Otherwise two pods that do not fit together would block
+ * each other.
  */
 export function aheadOf(
   pod: Wanted,
@@ -36,14 +38,14 @@ export function takenOn(pod: Wanted, scene: Scene, { name, used }: Candidate): U
   return nominated.length === 0 ? used : usedWith(used, aheadOf(pod, scene, name, nominated));
 }
 
-/** True if nominated pods can affect this one by more than their resources and host ports. */
+/** True if nominated pods can affect this pod through more than their resources and host ports. */
 export function hasRulesWithNominated(pod: Wanted, scene: Scene): boolean {
   const hasRules = pod.rules !== undefined || pod.spread.length > 0 || pod.claims.length > 0;
   for (const other of scene.allNominated()) if (hasRules || other.rules) return true;
   return false;
 }
 
-/** The scene as affinity, spread and volume rules would see it if these pods were bound. */
+/** Returns the snapshot that affinity, spread and volume rules would see if these pods were bound. */
 export function withNominated(scene: Scene, pods: readonly Nominated[]): Scene {
   if (pods.length === 0) return scene;
   const labelsOf = (namespace: string) => scene.namespaceLabels(namespace);

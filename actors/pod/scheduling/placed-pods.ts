@@ -1,12 +1,11 @@
-// The pods on nodes, indexed so that placing one more stays cheap: what each node holds, which kinds of pods
-// have rules about others, and counts of the pods that some rule asked for, kept up to date while they are
-// asked for. Pure.
+// Indexes the pods on nodes so that scheduling one more pod stays cheap: usage per node, groups of pods with the same
+// affinity rules, and an incrementally updated cache of pod counts per selector. Pure.
 import { type PodSet, selects } from './pod-set.ts';
 import type { PodRules } from './rules.ts';
 import type { Labels, Placed, RuledPods, Used } from './scene.ts';
 import { addTo, type Counter, countPod, nothingUsed } from './used.ts';
 
-/** Counts kept at a time; the one longest not asked for is given up. */
+/** Number of cached counts. The least recently used one is evicted. */
 const TALLIES = 64;
 
 interface Group {
@@ -44,12 +43,12 @@ export class PlacedPods {
     return this.nodes.get(node)?.pods.values() ?? [];
   }
 
-  /** The one counter of a node, which goes on counting. */
+  /** Returns the node's live usage counter, which is updated in place. */
   used(node: string): Used {
     return this.node(node).used;
   }
 
-  /** Compiled rules are shared by all pods that have the same. */
+  /** Interns compiled rules, so that pods with the same rules share one object. */
   shared(rules: PodRules | undefined): PodRules | undefined {
     return rules && (this.groups.get(rules.id)?.rules ?? rules);
   }
@@ -88,7 +87,7 @@ export class PlacedPods {
     return tally.nodes;
   }
 
-  /** A namespace has other labels now: what was counted by them is counted anew. */
+  /** Clears the cached counts. Called when namespace labels change. */
   recount(): void {
     this.tallies.clear();
   }

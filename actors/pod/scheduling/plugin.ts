@@ -1,23 +1,23 @@
-// The two shapes of placement's parts. A filter says why a node is not for a pod, a score how good one is;
-// each is made ready once for a pod and its scene, and is left out when it has nothing to say, so that a pod
-// pays for no rule but its own.
+// The two kinds of scheduler plugin. A filter reports why a node is infeasible for a pod, and a score ranks feasible
+// nodes. Each is prepared once per pod and snapshot, and is skipped when it does not apply, so a pod pays only for the
+// rules that it uses.
 import type { Refusal } from './refusals.ts';
 import type { Candidate, Scene } from './scene.ts';
 import type { Wanted } from './wanted.ts';
 
-/** Undefined: nothing to check. */
+/** Returns undefined when the filter does not apply to the pod. */
 export type Filter = (pod: Wanted, scene: Scene) => ((node: Candidate) => Refusal | undefined) | undefined;
 
-/** As many as there are nodes. */
+/** One score per node, in the order of the nodes. */
 export interface Numbers {
   readonly length: number;
   readonly [index: number]: number;
 }
 
-/** One number from 0 to 100 for each node; undefined: all nodes are the same to it. */
+/** Returns a score from 0 to 100 for each node, or undefined when all nodes score the same. */
 export type Score = (pod: Wanted, scene: Scene, nodes: readonly Candidate[]) => Numbers | undefined;
 
-/** Stretches what was counted to 0 to 100. */
+/** Scales the values to the range from 0 to 100. */
 export function stretched(values: readonly number[]): readonly number[] | undefined {
   let [least, most] = [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY];
   for (const value of values) {

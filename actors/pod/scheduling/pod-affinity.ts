@@ -1,5 +1,5 @@
-// Pods that want to be near other pods, or far from them, and pods already there that want nobody of this
-// kind near. The rules of those there are looked at by kinds of pods, not one by one. Pure.
+// The InterPodAffinity filter and score: the pod's own affinity and anti-affinity, and that of existing pods. Existing
+// pods are evaluated in groups that share the same rules, not one by one. Pure.
 import { type Filter, type Score, stretched } from './plugin.ts';
 import { intersection, selects, settledOf } from './pod-set.ts';
 import { wontTake } from './refusals.ts';
@@ -11,14 +11,14 @@ const NOT_NEAR = "node(s) didn't match pod affinity rules";
 const TOO_NEAR = "node(s) didn't match pod anti-affinity rules";
 const UNWELCOME = "node(s) didn't satisfy existing pods anti-affinity rules";
 
-/** Counts by value of a label of nodes: by zone, by host. Nodes without the label are nowhere. */
+/** Pod counts by topology domain, such as a zone or a host. Nodes without the topology label belong to no domain. */
 export type Places = Map<string, number>;
 
 export function labelValue({ labels }: Candidate, key: string): string | undefined {
   return Object.hasOwn(labels, key) ? labels[key] : undefined;
 }
 
-/** How many of these pods are in each place. */
+/** Sums pod counts per node into counts per topology domain. */
 function placesOf(scene: Scene, topologyKey: string, counts: ReadonlyMap<string, number>): Places {
   const places: Places = new Map();
   if (counts.size === 0) return places;
@@ -47,11 +47,11 @@ export const interPodAffinity: Filter = (pod, scene) => {
   };
 };
 
-/** Where nothing matches anywhere yet, the first of pods that want to be among themselves may go where it likes. */
+/** Required affinity. If no pod matches yet and the pod matches its own terms, any domain is allowed. */
 const attraction: Filter = ({ rules, ...pod }, scene) => {
   if (!rules || rules.attracts.length === 0) return undefined;
   const set = intersection(rules.attracts.map((term) => term.set))!;
-  // Company that may yet leave again counts only where there is no other.
+  // Pods whose binding is not verified yet count only if no verified pod matches.
   const settled = scene.count(settledOf(set));
   const counts = settled.size > 0 ? settled : scene.count(set);
   const places = rules.attracts.map(({ topologyKey }) => placesOf(scene, topologyKey, counts));
@@ -79,7 +79,7 @@ const repulsion: Filter = ({ rules }, scene) => {
       : undefined;
 };
 
-/** The rule the other way round: those there that repel such a pod. */
+/** Required anti-affinity of existing pods that selects this pod. */
 const welcome: Filter = (pod, scene) => {
   const taken: { topologyKey: string; places: Places }[] = [];
   for (const ruled of scene.ruled()) {
@@ -101,8 +101,8 @@ function aboutPod<T extends Term>(terms: readonly T[], pod: Wanted, scene: Scene
 }
 
 /**
- * What is preferred by the pod, and by those there of such a pod. One that needs such a pod near counts for a
- * little.
+ * Scores the pod's preferred terms, and the preferred terms of existing pods that select it. An existing pod's required
+ * affinity for this pod counts with weight 1.
  */
 export const preferredPods: Score = (pod, scene, nodes) => {
   const wishes: { topologyKey: string; places: Places; weight: number }[] = [];

@@ -1,37 +1,36 @@
-// Which pods a rule is about: namespaces and labels, compiled once from a term of affinity or a constraint on
-// spreading. A set has an id, so that whoever counts pods can keep the count for all that have the same rule.
-// Pure.
+// The set of pods that an affinity term or topology spread constraint selects, compiled once from its namespaces and
+// labels. Each set has an ID, so that pods with the same rule can share a cached count. Pure.
 
 import type { PodAffinityTerm } from '../../../schemas/pod/affinity.ts';
 import type { LabelSelector } from '../../../schemas/references.ts';
 import { matches, NOTHING, type Selector, selectorOf } from '../../../schemas/selector.ts';
 import type { Labels } from './scene.ts';
 
-/** A pod as rules about pods see it. */
+/** The fields of a pod that affinity and spread rules match on. */
 export interface Located {
   readonly namespace: string;
   readonly labels: Labels;
   readonly isEnding: boolean;
   /** UID of the controller whose replicas are spread by default. */
   readonly replicaOwner?: string;
-  /** Whether a pod that is bound will stay: see `bound-first.ts`. */
+  /** Whether the pod's binding has been verified. See `bound-first.ts`. */
   readonly standing?: 'bound' | 'yielding' | 'settled';
 }
 
 export interface PodSet {
   readonly id: string;
   readonly namespaces: ReadonlySet<string>;
-  /** More namespaces, by their labels. */
+  /** Selects additional namespaces by label. */
   readonly namespaceSelector: Selector | undefined;
-  /** All must hold. */
+  /** A pod must match all of these. */
   readonly selectors: readonly Selector[];
-  /** Pods that are being deleted do not count. */
+  /** Excludes terminating pods. */
   readonly livingOnly: boolean;
-  /** Pods that may yet leave again do not count. */
+  /** Excludes pods whose binding is not verified yet. */
   readonly settledOnly: boolean;
 }
 
-/** Compiles what a selector object means; one that cannot be read selects nothing. */
+/** Compiles a label selector. An invalid one selects nothing. */
 export function compiled(object: LabelSelector | undefined): Selector {
   const selector = selectorOf(object);
   return selector._tag === 'Right' ? selector.right : NOTHING;
@@ -47,7 +46,7 @@ export function selects(set: PodSet, pod: Located, namespaceLabels: (namespace: 
   return isInside && set.selectors.every((selector) => matches(selector, pod.labels));
 }
 
-/** The pods a term of affinity is about, for the pod that has the term. */
+/** Returns the pods that an affinity term selects. `owner` is the pod that has the term. */
 export function setOfTerm(term: PodAffinityTerm, owner: { namespace: string; labels: Labels }): PodSet {
   const { namespaceSelector, namespaces = [], labelSelector } = term;
   const isOwn = namespaces.length === 0 && namespaceSelector === undefined;
@@ -59,12 +58,12 @@ export function setOfTerm(term: PodAffinityTerm, owner: { namespace: string; lab
   });
 }
 
-/** Those that are in all of these sets. */
+/** Returns the set of pods that are in all of these sets. */
 export function intersection(sets: readonly PodSet[]): PodSet | undefined {
   const [first, ...more] = sets;
   if (!first || more.length === 0) return first;
   const isAlike = more.every((set) => placeId(set) === placeId(first));
-  // Kubernetes, too, asks one pod to match every term, whatever their namespaces.
+  // As in Kubernetes, a single pod must match every term, even if the terms list different namespaces.
   const namespaces = isAlike ? [...first.namespaces] : common(sets);
   return podSet({ ...first, namespaces, selectors: sets.flatMap(({ selectors }) => selectors) });
 }
@@ -76,7 +75,9 @@ function common(sets: readonly PodSet[]): string[] {
 const placeId = ({ namespaces, namespaceSelector }: PodSet) =>
   JSON.stringify([[...namespaces].sort(), namespaceSelector ?? null]);
 
-/** The selector, with the pod's own values of some labels asked for, or ruled out. */
+/**
+ * Adds the requirements of `matchLabelKeys` and `mismatchLabelKeys` to the selector, using the pod's own label values.
+ */
 export function narrowed(
   selector: Selector,
   keys: { readonly matchLabelKeys?: readonly string[]; readonly mismatchLabelKeys?: readonly string[] },
@@ -97,7 +98,7 @@ export function narrowed(
   };
 }
 
-/** Those of them that will stay. */
+/** Restricts a set to pods whose binding has been verified. */
 export function settledOf(set: PodSet): PodSet {
   return { ...set, id: `${set.id} settled`, settledOnly: true };
 }

@@ -1,16 +1,15 @@
-// Why nodes do not take a pod, in one sentence as Kubernetes' scheduler has it: `0/3 nodes are available: …`.
-// Pure.
+// Formats the reasons why nodes do not fit a pod as kube-scheduler does: `0/3 nodes are available: …`. Pure.
 import type { Pod } from '../../../schemas/pod/kind.ts';
 
-/** What one node says to a pod it does not take. */
+/** Why one node does not fit a pod. */
 export interface Refusal {
-  /** All that it lacks, or the one thing that is against it. */
+  /** Every insufficient resource, or the one failed constraint. */
   readonly reasons: readonly string[];
-  /** It could take the pod if others left. */
+  /** True when preempting other pods could make the pod fit. */
   readonly isFull: boolean;
 }
 
-/** What of a pod decides about preemption. */
+/** The fields of a pod that control preemption. */
 export interface Rank {
   readonly priority: number;
   readonly preemptionPolicy: string;
@@ -23,7 +22,7 @@ export function wontTake(reason: string): Refusal {
 const FULL =
   /^(Insufficient |Too many pods|node\(s\) didn't have free ports|node\(s\) didn't .*anti-affinity rules)/;
 
-/** A node's own answer to an offer: all that there is no room for. */
+/** Converts the reasons in a node's reply to an offer into a refusal. */
 export function answered(reasons: readonly string[]): Refusal {
   return { reasons, isFull: reasons.every((reason) => FULL.test(reason)) };
 }
@@ -39,7 +38,7 @@ export function explain(
   return `${counted(all.map(({ reasons }) => reasons))}${words === undefined ? '' : ` preemption: ${words}`}`;
 }
 
-/** Why making others leave would not help. */
+/** Explains why preemption would not help. */
 function unhelpful(refusals: readonly Refusal[]): string {
   const why = refusals.map(({ isFull }) => [
     isFull ? 'No preemption victims found for incoming pod' : 'Preemption is not helpful for scheduling',

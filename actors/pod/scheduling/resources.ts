@@ -1,5 +1,5 @@
-// Room: what a pod asks for beside what a node has left, how full it would be, and whether its ports of the
-// machine are free. Pure.
+// Filters and scores for resources: whether a pod's requests fit on a node, how full the node would be, and whether the
+// pod's host ports are free. Pure.
 import type { HostPort, PodRequests } from '../../../schemas/protocols/node.ts';
 import { takenOn } from './nominated.ts';
 import type { Filter, Score } from './plugin.ts';
@@ -11,11 +11,11 @@ export const NO_PORTS = "node(s) didn't have free ports for the requested pod po
 
 export interface Lack {
   readonly reason: string;
-  /** It asks for more than the node has at all: others leaving would not help. */
+  /** True when the request exceeds the node's allocatable total, so preemption cannot help. */
   readonly isForEver: boolean;
 }
 
-/** All that there is too little of. */
+/** Returns every resource that is insufficient. */
 export function lacksOf(
   requests: PodRequests,
   room: Room,
@@ -37,7 +37,7 @@ export function lacksOf(
   return lacks;
 }
 
-/** The usual case, without a list of what is lacking. */
+/** Fast path for the common case, which allocates no list of insufficient resources. */
 function fitsPlainly(
   { cpuMillis, memoryBytes, storageBytes, extended }: PodRequests,
   room: Room,
@@ -64,7 +64,7 @@ export const nodeResources: Filter = (pod, scene) => (node) => {
 
 const isAny = (hostIP: string) => hostIP === '' || hostIP === '0.0.0.0' || hostIP === '::';
 
-/** True when no two pods can have both. */
+/** True when two pods cannot use these host ports on the same node. */
 export function areSame(a: HostPort, b: HostPort): boolean {
   if (a.port !== b.port || a.protocol !== b.protocol) return false;
   return a.hostIP === b.hostIP || isAny(a.hostIP) || isAny(b.hostIP);
@@ -83,7 +83,7 @@ function share(used: number, total: number): number {
   return total > 0 ? Math.min(1, used / total) : 1;
 }
 
-/** The more would stay free the better: what is asked for spreads over the nodes. */
+/** Prefers nodes with more free resources, which spreads requests across nodes. */
 export const leastAllocated: Score = ({ requests }, _scene, nodes) => {
   const { scoredCpuMillis, scoredMemoryBytes } = scoredRequests(requests);
   const scores = new Float64Array(nodes.length);
@@ -96,7 +96,7 @@ export const leastAllocated: Score = ({ requests }, _scene, nodes) => {
   return scores;
 };
 
-/** Processors and memory should come to their ends together. A pod that asks for nothing changes neither. */
+/** Prefers nodes whose CPU and memory would be used in equal proportion. Does not apply to a pod without requests. */
 export const balancedAllocation: Score = ({ requests }, _scene, nodes) => {
   const { cpuMillis, memoryBytes } = requests;
   if (cpuMillis === 0 && memoryBytes === 0) return undefined;

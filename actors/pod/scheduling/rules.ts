@@ -1,5 +1,5 @@
-// A pod's rules about other pods, compiled: affinity and anti-affinity, required and preferred. Pods that
-// were made from one template share them, so they have an id. Pure.
+// Compiles a pod's required and preferred inter-pod affinity and anti-affinity. The result has an ID, so that pods from
+// the same template can share it. Pure.
 import type { PodAffinityTerm } from '../../../schemas/pod/affinity.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
 import { type PodSet, setOfTerm } from './pod-set.ts';
@@ -11,22 +11,22 @@ export interface Term {
 }
 
 export interface WeightedTerm extends Term {
-  /** Negative for what the pod would rather not be near. */
+  /** Negative for anti-affinity. */
   readonly weight: number;
 }
 
 export interface PodRules {
   readonly id: string;
-  /** Each place must have a pod that is in all of these sets… */
+  /** Required affinity: the node's domains must contain a pod that matches all of these terms. */
   readonly attracts: readonly Term[];
-  /** …and none that is in one of these. */
+  /** Required anti-affinity: the node's domains must contain no pod that matches any of these terms. */
   readonly repels: readonly Term[];
   readonly prefers: readonly WeightedTerm[];
 }
 
 type Owner = { readonly namespace: string; readonly labels: Labels };
 
-/** Undefined for a pod that has none. */
+/** Returns undefined for a pod without inter-pod affinity or anti-affinity. */
 export function rulesOf(spec: Pick<PodSpec, 'affinity'>, owner: Owner): PodRules | undefined {
   const { podAffinity: near, podAntiAffinity: far } = spec.affinity ?? {};
   if (!near && !far) return undefined;

@@ -1,6 +1,5 @@
-// What placement looks at: nodes with what is left of them, and the pods that are there. A scene is only
-// read. Part of it can be thought away (`without`), which is how a pod is judged as if it, or its victims,
-// were not there.
+// The read-only snapshot that scheduling uses: nodes, their free resources and their pods. `withoutPods` derives a
+// snapshot that omits some pods, to evaluate a pod as if it or its victims were absent.
 
 import type { HostPort, PodRequests } from '../../../schemas/protocols/node.ts';
 import type { StorageTable, User } from '../../volume/table.ts';
@@ -13,7 +12,7 @@ import type { Wanted } from './wanted.ts';
 
 export type Labels = Readonly<Record<string, string>>;
 
-/** What a node may promise. Storage of which the node says nothing is not counted. */
+/** A node's allocatable resources. Storage is unlimited if the node does not report it. */
 export interface Room {
   readonly cpuMillis: number;
   readonly memoryBytes: number;
@@ -23,64 +22,64 @@ export interface Room {
   readonly extended?: Readonly<Record<string, number>>;
 }
 
-/** What the pods of a node ask for together. */
+/** The total requests of the pods on a node. */
 export interface Used {
   readonly cpuMillis: number;
   readonly memoryBytes: number;
   readonly pods: number;
   readonly storageBytes: number;
   readonly extended: ReadonlyMap<string, number>;
-  /** The same when a pod that asks for nothing is counted for a little, so that such pods spread, too. */
+  /** Totals for scoring, in which a pod without requests counts with small defaults so that such pods spread too. */
   readonly scoredCpuMillis: number;
   readonly scoredMemoryBytes: number;
   readonly ports: readonly HostPort[];
 }
 
-/** A node as placement sees it. */
+/** The fields of a node that scheduling uses. */
 export interface Candidate {
   readonly name: string;
-  /** Hash of the name: with the pod's it decides between equals, so that they take turns. */
+  /** Hash of the name. Combined with the pod's hash it breaks ties, so that pods spread over equal nodes. */
   readonly lot: number;
   readonly labels: Labels;
   readonly zone?: string;
   readonly unschedulable: boolean;
-  /** Those that keep pods away, what the node's conditions mean included. */
+  /** NoSchedule and NoExecute taints, including those implied by the node's conditions. */
   readonly taints: readonly Taint[];
-  /** Those that would rather have none. */
+  /** PreferNoSchedule taints. */
   readonly softTaints: readonly Taint[];
   readonly allocatable: Room;
   readonly used: Used;
-  /** Bytes of the images it has, by full name. */
+  /** Sizes in bytes of the images on the node, by normalized name. */
   readonly images: ReadonlyMap<string, number>;
 }
 
-/** A pod that is on a node, or promised to one. */
+/** A pod that is bound to a node, or assumed on one. */
 export interface Placed extends Located {
   readonly key: string;
   readonly uid: string;
   readonly node: string;
   readonly priority: number;
   readonly requests: PodRequests;
-  /** RFC 3339; empty before it has started. */
+  /** RFC 3339. Empty until the pod has started. */
   readonly startTime: string;
   readonly rules: PodRules | undefined;
-  /** The revision at which it was first seen on its node: no lower than that of the binding. */
+  /** The revision at which the view first showed the pod on its node. It is at least the revision of the binding. */
   readonly boundAt: number;
-  /** `bound`: whether it may stay is not settled yet; `yielding`: it may not. */
+  /** `bound`: the binding is not verified yet. `yielding`: the pod is being unbound. `settled`: the pod stays. */
   readonly standing: 'bound' | 'yielding' | 'settled';
 }
 
-/** A pending pod for which room is reserved on a node. */
+/** A pending pod for which resources are reserved on a node. */
 export interface Nominated extends Wanted {
   readonly key: string;
   readonly node: string;
   /** The revision at which the view first showed the nomination. Infinite until then. */
   readonly since: number;
-  /** UIDs of the pods that have to terminate for it. */
+  /** UIDs of the pods that must terminate before this pod fits. */
   readonly victims: readonly string[];
 }
 
-/** Pods that have the same rules about other pods: how many of them are on each node. */
+/** A group of pods with the same affinity rules, and their count on each node. */
 export interface RuledPods {
   readonly rules: PodRules;
   readonly nodes: ReadonlyMap<string, number>;
@@ -89,12 +88,12 @@ export interface RuledPods {
 export interface Scene {
   readonly nodes: Iterable<Candidate>;
   readonly nodeCount: number;
-  /** How many of these pods are on each node. */
+  /** Counts the pods of this set on each node. */
   count(set: PodSet): ReadonlyMap<string, number>;
-  /** How many pods of this controller are on each node, not counting terminating ones. */
+  /** Counts the pods of this controller on each node, excluding terminating ones. */
   replicas(owner: string): ReadonlyMap<string, number>;
   readonly services: ServiceSelectors;
-  /** All pods on nodes that have rules about others. */
+  /** Returns all groups of placed pods that have inter-pod affinity or anti-affinity. */
   ruled(): Iterable<RuledPods>;
   namespaceLabels(namespace: string): Labels;
   /** The pods that are nominated to a node. */
@@ -104,11 +103,11 @@ export interface Scene {
   readonly storage: StorageTable;
   /** The pods that use the claim with this key. */
   usersOf(claim: string): readonly User[];
-  /** How many nodes have the image of this full name. */
+  /** Counts the nodes that have the image with this normalized name. */
   nodesWithImage(name: string): number;
 }
 
-/** A scene that reads `scene`, except for `parts`. */
+/** Returns a snapshot that delegates to `snapshot`, except for the members in `overrides`. */
 export function sceneOf(scene: Scene, parts: Partial<Scene>): Scene {
   return {
     nodes: { [Symbol.iterator]: () => scene.nodes[Symbol.iterator]() },
@@ -127,7 +126,7 @@ export function sceneOf(scene: Scene, parts: Partial<Scene>): Scene {
   };
 }
 
-/** The scene as if these pods were not on their nodes. */
+/** Returns the snapshot as if these pods were not on their nodes. */
 export function without(scene: Scene, pods: readonly Placed[]): Scene {
   if (pods.length === 0) return scene;
   const labelsOf = (namespace: string) => scene.namespaceLabels(namespace);

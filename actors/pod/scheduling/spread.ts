@@ -1,4 +1,5 @@
-// Spreading pods over places: how uneven they may become, and where one more makes them most even. Pure.
+// The PodTopologySpread filter and score: enforces `maxSkew`, and prefers the domains with the fewest matching pods.
+// Pure.
 
 import type { TopologySpreadConstraint } from '../../../schemas/pod/affinity.ts';
 import { defaultSpread } from './default-spread.ts';
@@ -50,7 +51,7 @@ function isCounted(pod: Wanted, { honorsAffinity, honorsTaints }: Constraint, no
   return !honorsTaints || untolerated(pod.tolerations, node.taints) === undefined;
 }
 
-/** Pods in each place of the constraint; a place where there could be some and are none has 0. */
+/** Counts the matching pods in each domain of the constraint. An eligible domain without any has the count 0. */
 function placesOf(pod: Wanted, scene: Scene, constraint: Constraint, all: readonly Constraint[]): Places {
   const counts = scene.count(constraint.set);
   const places: Places = new Map();
@@ -83,7 +84,7 @@ export const topologySpread: Filter = (pod, scene) => {
   };
 };
 
-/** The fewer such pods are in the node's place the better; a place of few nodes counts for less. */
+/** Prefers nodes whose domains have fewer matching pods. A constraint with few domains weighs less. */
 export const preferredSpread: Score = (pod, scene, nodes) => {
   if (pod.spread.length === 0) return defaultSpread(pod, scene, nodes);
   const preferred = pod.spread.filter(({ isRequired }) => !isRequired);
@@ -103,6 +104,6 @@ export const preferredSpread: Score = (pod, scene, nodes) => {
       : undefined,
   );
   const most = Math.max(0, ...sums.map((sum) => sum ?? 0));
-  // Nodes that are nowhere are as bad as the worst.
+  // Nodes without the topology label get the lowest score.
   return stretched(sums.map((sum) => (sum === undefined ? 0 : most - sum)));
 };

@@ -1,5 +1,4 @@
-// Taints and tolerations: what keeps a pod away from a node, and what of a node's conditions counts as a
-// taint. Pure.
+// Filters and scores for taints and tolerations, and the taints that a node's conditions imply. Pure.
 import { findCondition } from '../../../schemas/conditions.ts';
 import type { NodeCondition } from '../../../schemas/node.ts';
 import type { Filter, Score } from './plugin.ts';
@@ -20,7 +19,7 @@ export interface Toleration {
 
 const UNSCHEDULABLE: Taint = { key: 'node.kubernetes.io/unschedulable', effect: 'NoSchedule' };
 
-/** Conditions that keep new pods away, whether or not somebody has set the taint already. */
+/** Conditions that block scheduling, even if the corresponding taint has not been set yet. */
 const PRESSURES: Readonly<Record<string, string>> = {
   MemoryPressure: 'node.kubernetes.io/memory-pressure',
   DiskPressure: 'node.kubernetes.io/disk-pressure',
@@ -28,7 +27,7 @@ const PRESSURES: Readonly<Record<string, string>> = {
   NetworkUnavailable: 'node.kubernetes.io/network-unavailable',
 };
 
-/** The taints of a node, those that its conditions mean included. */
+/** Returns a node's taints, including those implied by its conditions. */
 export function effectiveTaints(
   taints: readonly Taint[],
   conditions: readonly Pick<NodeCondition, 'type' | 'status'>[],
@@ -75,7 +74,7 @@ export const taintToleration: Filter =
     return taint && wontTake(`node(s) had untolerated taint {${taint.key}: ${taint.value ?? ''}}`);
   };
 
-/** Nodes that would rather have no such pod come last. */
+/** Prefers nodes with fewer untolerated PreferNoSchedule taints. */
 export const softTaints: Score = ({ tolerations }, _scene, nodes) => {
   if (nodes.every((node) => node.softTaints.length === 0)) return undefined;
   const counts = nodes.map(

@@ -1,13 +1,12 @@
-// What the pods of a node ask for together: counted up and down as they come and go, or as if some were gone.
-// Pure.
+// Tracks the total requests of the pods on a node, and computes totals with some pods added or removed. Pure.
 import type { PodRequests } from '../../../schemas/protocols/node.ts';
 import type { Used } from './scene.ts';
 
-/** What a pod that asks for nothing is counted for when nodes are compared. */
+/** Default requests for scoring a pod that has none. */
 const ASSUMED_CPU_MILLIS = 100;
 const ASSUMED_MEMORY_BYTES = 200 * 1_024 * 1_024;
 
-/** What is counted of a pod when nodes are compared. */
+/** Returns the requests used for scoring. */
 export function scoredRequests({ cpuMillis, memoryBytes }: PodRequests) {
   return {
     scoredCpuMillis: cpuMillis || ASSUMED_CPU_MILLIS,
@@ -15,7 +14,7 @@ export function scoredRequests({ cpuMillis, memoryBytes }: PodRequests) {
   };
 }
 
-/** A counter of one node, which goes on counting. */
+/** The mutable usage counter of one node. */
 export interface Counter extends Used {
   cpuMillis: number;
   memoryBytes: number;
@@ -51,26 +50,26 @@ export function countPod(used: Counter, requests: PodRequests, sign: 1 | -1): vo
   used.scoredMemoryBytes += sign * scoredMemoryBytes;
   for (const name in extended) addTo(used.extended, name, sign * extended[name]!);
   if (hostPorts.length === 0) return;
-  // A pod that leaves takes its own ports along, the very objects that came with it.
+  // Ports are removed by object identity, so a pod removes only the entries that it added.
   used.ports =
     sign === 1 ? [...used.ports, ...hostPorts] : used.ports.filter((port) => !hostPorts.includes(port));
 }
 
-/** The same without these pods. */
+/** Returns the usage without these pods. */
 export function usedWithout(used: Used, pods: readonly { readonly requests: PodRequests }[]): Used {
   const left: Counter = { ...used, extended: new Map(used.extended), ports: [...used.ports] };
   for (const { requests } of pods) countPod(left, requests, -1);
   return left;
 }
 
-/** The same with these pods beside. */
+/** Returns the usage with these pods added. */
 export function usedWith(used: Used, pods: readonly { readonly requests: PodRequests }[]): Used {
   const more: Counter = { ...used, extended: new Map(used.extended), ports: [...used.ports] };
   for (const { requests } of pods) countPod(more, requests, 1);
   return more;
 }
 
-/** Adds to a count by name; what has come to nothing is forgotten. */
+/** Adds to a named count, and deletes the entry when it reaches zero. */
 export function addTo(counts: Map<string, number>, name: string, more: number): void {
   const count = (counts.get(name) ?? 0) + more;
   if (count === 0) counts.delete(name);

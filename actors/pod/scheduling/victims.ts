@@ -1,6 +1,6 @@
 // Chooses the victims of a preemption, and the node where they cost least, by kube-scheduler's rules: remove all pods
 // of lower priority and, if the pod then fits, reprieve as many as possible, first those that a budget protects and
-// then by importance. Pods that are leaving anyway are reprieved last and cost nothing. Pure.
+// then by importance. Pods that are already terminating or preempted are reprieved last and cost nothing. Pure.
 import { nominationRefuser, refuser } from './choose.ts';
 import { aheadOf, nominationOf } from './nominated.ts';
 import type { PodSet } from './pod-set.ts';
@@ -9,7 +9,7 @@ import { type Candidate, type Placed, type Scene, without } from './scene.ts';
 import { usedWithout } from './used.ts';
 import type { Wanted } from './wanted.ts';
 
-/** A disruption budget as it is now. */
+/** The current state of a PodDisruptionBudget. */
 export interface Budget {
   readonly pods: PodSet;
   readonly allowed: number;
@@ -17,11 +17,11 @@ export interface Budget {
 
 export interface Preemption {
   readonly node: string;
-  /** All pods that have to leave. */
+  /** All pods that must terminate. */
   readonly victims: readonly Placed[];
-  /** Those of them that would otherwise stay, the most important first. */
+  /** The victims that are not already terminating or preempted, the most important first. */
   readonly added: readonly Placed[];
-  /** How many of them a budget would rather keep. */
+  /** Number of victims whose eviction violates a PodDisruptionBudget. */
   readonly violations: number;
 }
 
@@ -30,10 +30,10 @@ interface SceneWithPods extends Scene {
   on(node: string): Iterable<Placed>;
 }
 
-/** Nodes that would do, among which one is chosen. */
+/** The search stops after this many candidate nodes. */
 const MOST_FOUND = 100;
 
-/** The node where making others leave costs least; undefined when it would help nowhere. */
+/** Returns the cheapest preemption, or undefined when preemption helps on no node. */
 export function cheapest(
   pod: Wanted,
   scene: SceneWithPods,
@@ -49,7 +49,7 @@ export function cheapest(
   return found.sort(byCost)[0];
 }
 
-/** The fewest that have to leave this node for the pod; undefined when that would not help, or nobody has to. */
+/** Returns the minimal victims on this node. Undefined when preemption would not help or is not needed. */
 export function victimsOn(
   pod: Wanted,
   scene: Scene,
@@ -97,9 +97,9 @@ function onNominatedNode<T>(
 }
 
 /**
- * The pods that leave a node without a new decision. `leaving` have a lower priority, and are in the order of
- * reprieve: the pod's own victims, those of nominated pods ahead of it, then terminating pods. `others` are victims of
- * the pods ahead that this one may not preempt.
+ * Returns the pods that will terminate on a node without further preemption. `leaving` have a lower priority and are in
+ * reprieve order: the pod's own victims, those of nominated pods ahead of it, then terminating pods. `others` are
+ * victims of the pods ahead that this pod may not preempt.
  */
 function departuresOf(pod: Wanted, scene: Scene, node: string, there: readonly Placed[]) {
   const ahead = new Set(aheadOf(pod, scene, node, scene.nominated(node)).flatMap(({ victims }) => victims));
@@ -116,7 +116,7 @@ function fitsWithout(pod: Wanted, scene: Scene, node: Candidate, away: readonly 
   return check({ ...node, used: usedWithout(node.used, away) }) === undefined;
 }
 
-/** What remains of `away` after each pod in `order` has been put back if it can be. */
+/** Puts back each pod in `order` if the preemptor still fits, and returns the rest of `removed`. */
 function reprieve(away: readonly Placed[], order: readonly Placed[], fits: Fits): readonly Placed[] {
   return order.reduce((left, one) => {
     const fewer = left.filter((other) => other !== one);
@@ -124,7 +124,7 @@ function reprieve(away: readonly Placed[], order: readonly Placed[], fits: Fits)
   }, away);
 }
 
-/** Those whose leaving a budget does not allow, and the others. */
+/** Splits pods into those whose eviction would violate a budget (`kept`) and the others (`free`). */
 function byBudget(pods: readonly Placed[], budgets: readonly Budget[], scene: Scene) {
   const left = budgets.map(({ allowed }) => allowed);
   const kept: Placed[] = [];
@@ -141,7 +141,7 @@ function byBudget(pods: readonly Placed[], budgets: readonly Budget[], scene: Sc
   return { kept, free };
 }
 
-/** Of equal rank the one that has run for longer. One that has not begun comes last. */
+/** Sorts by priority, then by earliest start time. Pods that have not started come last. */
 function byImportance(left: Placed, right: Placed): number {
   return right.priority - left.priority || compare(left.startTime || '~', right.startTime || '~');
 }
@@ -153,13 +153,13 @@ function byCost(left: Preemption, right: Preemption): number {
     left.added[0]!.priority - right.added[0]!.priority ||
     sumOf(left) - sumOf(right) ||
     left.added.length - right.added.length ||
-    // The one whose most important victims began last.
+    // Prefer the node whose highest-priority victims started latest.
     compare(earliest(right), earliest(left)) ||
     compare(left.node, right.node)
   );
 }
 
-/** A rank is counted from the lowest there is, so that many of a low rank count for more than none. */
+/** Priorities are offset to be non-negative, so that additional victims never lower the sum. */
 const sumOf = ({ added }: Preemption) => added.reduce((sum, { priority }) => sum + priority + 2 ** 31, 0);
 
 function earliest({ added }: Preemption): string {

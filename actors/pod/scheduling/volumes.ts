@@ -1,5 +1,5 @@
-// Where a pod's volumes can be had: nodes from which the volume of each claim can be reached, on which one can be found
-// or made, and where its access modes allow one more pod. Kubernetes' words. Pure.
+// The VolumeBinding filter. A node passes if each claim's volume is accessible from it or can be bound or provisioned
+// there, and the access modes allow another pod. The messages are Kubernetes'. Pure.
 
 import { isSelectedBy } from '../../../schemas/pod/node-selector.ts';
 import { choiceOn, isLate, lateClaims } from '../../volume/claim/choice.ts';
@@ -63,7 +63,7 @@ function checkOf(pod: Wanted, wanted: WantedClaim, scene: Scene): Check {
   };
 }
 
-/** Why no node will do, as long as it is so. */
+/** Returns why the claim is unusable on every node, if it is. */
 function absent(
   pod: Wanted,
   { name, isOwn }: WantedClaim,
@@ -81,7 +81,7 @@ function absent(
   return status?.phase === 'Lost' ? `persistentvolumeclaim "${name}" has lost its volume` : undefined;
 }
 
-/** It may have waited for this very pod. */
+/** Checks an unbound claim, which may be waiting for this pod as its first consumer. */
 function unbound(claim: KnownClaim, storage: StorageTable, others: readonly User[]): Check {
   const { metadata, spec } = claim.object;
   if (spec?.volumeName || !isLate(claim, storage)) {
@@ -93,7 +93,8 @@ function unbound(claim: KnownClaim, storage: StorageTable, others: readonly User
 }
 
 /**
- * Volumes for all claims that wait for a node: those that cannot be made there have to be there, one for each of them.
+ * Checks the claims that wait for a first consumer. Each one that cannot be provisioned on the node needs its own
+ * existing volume there.
  */
 function findable({ claims }: Wanted, storage: StorageTable): Check | undefined {
   const keys = claims.map(({ key }) => key);
@@ -113,7 +114,7 @@ function findable({ claims }: Wanted, storage: StorageTable): Check | undefined 
   };
 }
 
-/** Whether the volume of a claim can be made on a node. */
+/** Returns a check for whether the claim's volume can be provisioned on a node. */
 function makingOf({ object, failedOn }: KnownClaim, storage: StorageTable): (node: KnownNode) => boolean {
   const storageClass = storage.storageClass(object.spec?.storageClassName)!;
   const { provisioner } = storageClass;

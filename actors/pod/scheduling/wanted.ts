@@ -1,4 +1,4 @@
-// What of a pod decides where it may go, read once from its object. Pure.
+// The fields of a pod that scheduling uses, parsed once from its object. Pure.
 
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
@@ -13,11 +13,11 @@ import { type PodRules, rulesOf } from './rules.ts';
 import { type Constraint, constraintsOf } from './spread.ts';
 import type { Toleration } from './taints.ts';
 
-/** A claim of the pod's namespace. */
+/** A claim that the pod uses, in the pod's namespace. */
 export interface WantedClaim {
   readonly key: string;
   readonly name: string;
-  /** Made for the pod alone. */
+  /** True for the claim of a generic ephemeral volume, which belongs to this pod alone. */
   readonly isOwn: boolean;
 }
 
@@ -32,9 +32,9 @@ export interface Wanted extends Located {
   readonly rules?: PodRules;
   readonly spread: readonly Constraint[];
   readonly claims: readonly WantedClaim[];
-  /** Full names of the images of its containers. */
+  /** Normalized image names of the pod's containers. */
   readonly images: readonly string[];
-  /** The node that others were asked to leave for it. */
+  /** The node nominated by preemption. */
   readonly nominated?: string;
 }
 

@@ -1,12 +1,12 @@
-// One look at all pods that something may have helped, in their order. Those that would fit somewhere come out of it;
-// their room is thought taken for those behind them. Only looks: nothing is asked of nodes and nothing changes.
+// One pass over the unschedulable pods that a change may have helped, in queue order. It returns each pod that would
+// now fit, and treats that pod's resources as taken for the pods behind it. It is read-only and sends nothing to nodes.
 import type { NodeTable } from '../../node-table.ts';
 import { refuser } from '../choose.ts';
 import { type Candidate, type Nominated, type Scene, sceneOf } from '../scene.ts';
 import { isNominationValid, victimsOn } from '../victims.ts';
 import type { Waiting } from './waiting-pods.ts';
 
-/** A pod that may be woken; `none`: not this one; `all`: they have all been looked at. */
+/** A pod to retry, `none` if this pod needs no retry, or `all` when the pass is complete. */
 export type Looked = Waiting | 'none' | 'all';
 
 const NOBODY: readonly Nominated[] = [];
@@ -25,7 +25,7 @@ export class Look {
     });
   }
 
-  /** Looks at the next pod; `woken`: those that look for a node already. */
+  /** Evaluates the next pod. `woken` holds the pods that are already being retried. */
   next(woken: ReadonlyMap<string, unknown>): Looked {
     const { value: pod, done } = this.queue.next();
     if (done) return 'all';
@@ -42,11 +42,11 @@ export class Look {
     this.taken.set(node, [...(this.taken.get(node) ?? NOBODY), taken]);
   }
 
-  /** Where something has changed and the pod would fit, or could make others leave. */
+  /** Returns a changed node on which the pod would now fit, directly or by preemption. */
   private chanceOf(pod: Waiting): string | undefined {
     const { where, wanted } = pod;
     const { nominated } = wanted;
-    // Its room went to another pod, or the node no longer accepts it.
+    // Another pod took its reserved resources, or the node is no longer feasible.
     if (nominated !== undefined && !isNominationValid(wanted, this.table)) return nominated;
     if (where === 'everywhere') return this.first(pod, this.table.nodes);
     const nodes = [...(where ?? [])]
@@ -61,7 +61,9 @@ export class Look {
     return undefined;
   }
 
-  /** A node that was filled by pods of lower rank before this one could have it. */
+  /**
+   * Returns a node that pods of lower priority filled before this pod was retried, and on which it can preempt them.
+   */
   private contested(
     { wanted, mayPreempt, priority }: Waiting,
     nodes: readonly Candidate[],

@@ -1,17 +1,17 @@
-// What has changed since somebody looked, as far as it may help pods that wait: gathered, so that a batch of changes
-// costs one look. Pure.
+// Collects the changes that may make pending pods schedulable, so that a batch of changes needs only one pass over the
+// queue. Pure.
 import type { Help } from '../helps.ts';
 
-/** `promise`: room that was counted as promised is free after all, since its node has refused. */
+/** `promise`: the resources of an assumed pod are free again, because the node refused the offer. */
 export type Change = Help | 'promise';
 
-/** Something has changed: on one node, or for all of them. */
+/** A change that affects one node, or all nodes if `node` is absent. */
 export interface Stir {
   readonly help: Change;
   readonly node?: string;
 }
 
-/** Nodes at which a pod should be looked at anew. */
+/** The nodes on which a pod must be evaluated again. */
 export type Where = ReadonlySet<string> | 'everywhere';
 
 const NOWHERE: ReadonlySet<string> = new Set();
@@ -39,14 +39,14 @@ export class Stirs {
     this.everywhere.clear();
   }
 
-  /** Where this can help a pod that these can help, beside where it was to be looked at already. */
+  /** Returns the nodes on which the collected changes may help a pod with these hints, added to `before`. */
   where(helpedBy: ReadonlySet<Change>, before: Where = NOWHERE): Where {
     if (before === 'everywhere') return before;
     for (const help of this.everywhere) if (helpedBy.has(help)) return 'everywhere';
     const found = new Set(before);
     for (const [help, nodes] of this.nodes) {
       if (!helpedBy.has(help)) continue;
-      // Where pods may be depends on the others: one node that changes may open another.
+      // With affinity or spread rules, a change to one node can make another node feasible.
       if (help === 'node' && helpedBy.has('pods')) return 'everywhere';
       for (const node of nodes) found.add(node);
     }

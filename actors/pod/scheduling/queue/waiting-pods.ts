@@ -1,5 +1,5 @@
-// The pods of which a host's view shows that no node takes them, or that they just look for one: all of the cluster's,
-// whoever holds them, in the order in which they may have what comes up. Pure.
+// The pods that a host's view shows as unschedulable or being scheduled, in scheduling order. It covers the whole
+// cluster, regardless of which host owns a pod. Pure.
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { ViewEntry } from '../../../kernel/store/view-entry.ts';
 import { isParked } from '../../binding.ts';
@@ -14,17 +14,17 @@ const ANYTHING: ReadonlySet<Change> = new Set(HELPS);
 export class Waiting {
   readonly key: string;
   readonly revision: number;
-  /** It looks for a node at this moment: it cannot be woken, and keeps its place in the order. */
+  /** The pod is being scheduled now. It cannot be requeued, and it keeps its position in the queue. */
   readonly isPlacing: boolean;
   readonly priority: number;
   readonly mayPreempt: boolean;
   readonly createdAt: string;
   readonly helpedBy: ReadonlySet<Change>;
-  /** Some nodes seemed to have room and refused: it asks again by itself soon. */
+  /** Nodes that appeared feasible refused the pod, so it retries soon on its own timer. */
   readonly wasAsked: boolean;
-  /** Where to look for it; undefined: nothing has changed that helps. */
+  /** The nodes to evaluate for the pod. Undefined when no relevant change has happened. */
   where: Where | undefined;
-  /** This host holds it, and has looked at it since. */
+  /** This host owned the pod at the last ownership check. */
   isMine = false;
   readonly isParked: boolean;
   /** Scheduling attempts, including the rechecks that were not stored. */
@@ -49,7 +49,8 @@ export class Waiting {
     this.createdAt = object.metadata.creationTimestamp ?? '';
     this.wasAsked = Object.keys(asked).length > 0;
     this.helpedBy = this.isPlacing ? ANYTHING : helpsOf(helpedBy as Change[] | undefined, this.wasAsked);
-    // What has changed while it was looking it has not seen, perhaps. Where nodes refused, only that counts.
+    // The attempt may have missed concurrent changes, so evaluate all nodes. After a refusal by a node, only recorded
+    // changes count.
     this.where = this.wasAsked || this.isPlacing ? before?.where : 'everywhere';
     if (this.isPlacing && !before?.isPlacing) this.where = undefined;
   }
@@ -61,8 +62,8 @@ export class Waiting {
 }
 
 /**
- * A node that refuses gives no room back to those whom it has refused, too: they would have each other ask it without
- * end.
+ * A refused offer does not requeue pods that were themselves refused. They would otherwise trigger each other's retries
+ * forever.
  */
 function helpsOf(helpedBy: readonly Change[] = HELPS, wasAsked: boolean): ReadonlySet<Change> {
   return new Set(!wasAsked && helpedBy.includes('room') ? [...helpedBy, 'promise'] : helpedBy);
@@ -83,7 +84,7 @@ export class WaitingPods {
     return this.pods.values();
   }
 
-  /** Takes in a change of a pod; returns it when it waits or looks. */
+  /** Applies a change of a pod. Returns the pod if it is unschedulable or being scheduled. */
   take(key: string, now: ViewEntry | undefined): Waiting | undefined {
     const value = now?.record.actor.value;
     const isEnding = now?.record.object.metadata.deletionTimestamp !== undefined;
@@ -103,7 +104,7 @@ export class WaitingPods {
     }
   }
 
-  /** Who is to be looked at, with those before them who look already: the highest rank first, then the oldest. */
+  /** Returns the pods to evaluate, together with those already being scheduled: highest priority first, then oldest. */
   queue(): Waiting[] {
     const all = [...this.pods.values()];
     if (!all.some(({ isPlacing, where }) => !isPlacing && where !== undefined)) return [];

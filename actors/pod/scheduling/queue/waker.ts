@@ -1,9 +1,11 @@
-// Wakes the pods that no node takes when something has changed that may help them. Every host works out the same from
-// its own view: what has changed since it looked, whom that may help, and whether the pod would now fit somewhere. It
-// looks in the order of rank, then age, over all pods of the cluster; room that one of them would take is not there for
-// those behind it, whoever holds them; and it wakes those that it holds itself. So a change costs no write but for pods
-// that have a chance. Nothing rests on it being heard: a pod that is not woken is rechecked with a back-off,
-// and a host that takes over a shard looks at all that wait there.
+// Requeues unschedulable pods after a change that may let them fit. Every host computes the same result from its own
+// view: what changed since the last pass, which pods that may help, and whether each would now fit. A pass covers all
+// pods of the cluster by priority, then age. Resources that one pod would take are unavailable to the pods behind it,
+// whichever host owns them. Each host requeues only its own pods, so a change causes writes only for pods that are
+// likely to fit.
+//
+// A missed requeue is harmless: such a pod is rechecked with backoff, and a host that takes over a shard evaluates all
+// of its unschedulable pods.
 
 import { idOfKey } from '../../../../messaging/identity.ts';
 import type { Timer } from '../../../../messaging/ports.ts';
@@ -16,15 +18,15 @@ import { Stirs } from './stirs.ts';
 import { type Waiting, WaitingPods } from './waiting-pods.ts';
 
 export interface WakerLimits {
-  /** Pods that were woken and are not placed or refused yet; the others wait for their turn. */
+  /** Limit on requeued pods whose attempt is still in flight. Further pods wait. */
   readonly atOnce: number;
-  /** Pods looked at in one go. */
+  /** Pods evaluated before yielding to the event loop. */
   readonly looks: number;
-  /** Changes are gathered for so long. */
+  /** Time for which changes are batched. */
   readonly gatherMs: number;
-  /** Shards that were taken over are noticed so often, while somebody waits. */
+  /** Interval at which newly acquired shards are detected while pods are queued. */
   readonly checkMs: number;
-  /** One of which nothing is seen after so long does not count as woken any more. */
+  /** A requeued pod stops counting as in flight if the view shows no result within this time. */
   readonly patienceMs: number;
 }
 
@@ -43,7 +45,7 @@ export class Waker {
   private readonly table: NodeTable;
   private readonly waiting = new WaitingPods();
   private readonly stirs = new Stirs();
-  /** Monotonic times at which pods were woken of which the view does not show yet what has become of it. */
+  /** Monotonic requeue times of the pods whose result the view does not show yet. */
   private readonly woken = new Map<string, number>();
   private readonly closers: (() => void)[];
   private look: Look | undefined;
@@ -56,7 +58,7 @@ export class Waker {
     this.host = host;
     this.limits = limits;
     this.table = nodeTableOf(host.view);
-    // The table has taken in a change before anything is looked at.
+    // The table applies a change before it emits the trigger.
     const offTable = this.table.onStir((stir) => {
       if (this.waiting.size === 0) return;
       this.stirs.add(stir);
@@ -101,7 +103,7 @@ export class Waker {
     this.goOn();
   }
 
-  /** A few at a time, so that messages are not kept waiting. */
+  /** Evaluates pods in batches, so that message handling is not delayed. */
   private goOn(): void {
     const { atOnce, looks } = this.limits;
     for (let done = 0; this.woken.size < atOnce; done += 1) {
@@ -119,7 +121,7 @@ export class Waker {
   }
 
   private wake(pod: Waiting): void {
-    // Its record may have changed since the look began.
+    // The pod's record may have changed since the pass started.
     if (this.waiting.get(pod.key) !== pod) return;
     const id = idOfKey(pod.key);
     if (!this.host.owns(id)) return;
@@ -128,7 +130,7 @@ export class Waker {
     this.notify(pod.key);
   }
 
-  /** True when it is the turn of the pod, as stored at `revision`, to be scheduled again. */
+  /** True when the pod, as stored at `revision`, is due to be scheduled again. */
   isWoken(key: string, revision: number): boolean {
     const pod = this.woken.has(key) ? this.waiting.get(key) : undefined;
     return pod?.revision === revision && !pod.isPlacing;
@@ -154,7 +156,10 @@ export class Waker {
     });
   }
 
-  /** Pods that have come to this host were looked at by another, which may have ended before it woke them. */
+  /**
+   * Evaluates newly owned pods again, since their previous host may have stopped before requeuing them. Also expires
+   * in-flight requeues and triggers due rechecks.
+   */
   private check(): void {
     const now = this.host.world.clock.monotonic();
     for (const [key, since] of this.woken) {
