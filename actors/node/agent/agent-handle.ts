@@ -1,4 +1,4 @@
-// What the caller of `startAgent` gets.
+// The handle that `startAgent` returns.
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { AgentPod } from './agent-options.ts';
 

@@ -1,5 +1,5 @@
-// What an agent is given: its ports to the machine and the cluster, what the machine has, and its bounds. Absent
-// parts are left out or take the default that is named here.
+// The options of an agent: its ports to the machine and the cluster, the machine's capacity, and limits. Each optional
+// field documents its default.
 import type { World } from '../../../messaging/ports.ts';
 import type { HeldAddresses } from '../drivers/network/held-addresses.ts';
 import type { PodRoutes } from '../drivers/network/routes.ts';

@@ -1,6 +1,6 @@
-// The machine side of a node: adopts what runs, registers the node, takes orders for pods, says that it lives. It is
-// autonomous: with NATS or the runtime away its pods go on, and it comes back by itself. It places nothing and stores
-// nothing in the cluster; what it must not forget is in its own private files.
+// The node agent, Troupe's kubelet: adopts running pods, registers the node, handles pod requests and sends heartbeats.
+// Pods keep running while NATS or the runtime is unavailable, and the agent reconnects automatically. It does not
+// schedule pods or write to the cluster's store; its durable state is in private files.
 
 import { sharedEnding } from '../../../messaging/ending.ts';
 import type { Subscription } from '../../../messaging/ports.ts';
@@ -77,7 +77,7 @@ class RunningAgent implements Agent {
   private readonly closers: (() => void)[] = [];
   private readonly membership: Membership;
   private heart: Heart | undefined;
-  /** Takes orders, once it is known what is here already. */
+  /** Dependencies of the request handler. Set once existing pods are adopted. */
   private inbox: InboxOptions | undefined;
   private listening: Subscription | undefined;
   private orphans: Orphans | undefined;
@@ -149,7 +149,7 @@ class RunningAgent implements Agent {
       this.isReady = resolve;
       this.isNotReady = reject;
     });
-    // Whoever does not wait for it must not be killed by it.
+    // Avoids an unhandled rejection if the caller never awaits `ready`.
     this.ready.catch(() => {});
   }
 
@@ -227,7 +227,7 @@ class RunningAgent implements Agent {
     );
   }
 
-  /** Orders are taken only when it is known what is here already. */
+  /** Adopts existing pods, and only then starts handling requests. */
   private async adopt(): Promise<void> {
     const { world, runtime } = this.options;
     const { scope, roster } = this;
@@ -267,7 +267,10 @@ class RunningAgent implements Agent {
     this.placed(false);
   }
 
-  /** The machine is the node, or is not any more: only then orders are heard. `isNew`: what is missing is missed. */
+  /**
+   * Subscribes to the node's requests while this machine holds the node name, and unsubscribes otherwise. With `isNew`
+   * (a new registration), also sends a heartbeat and checks for orphans immediately.
+   */
   private placed(isNew: boolean): void {
     const { bus } = this.options.world;
     const { inbox, membership, scope, wire } = this;
@@ -320,7 +323,7 @@ class RunningAgent implements Agent {
     if (!this.ending.signal.aborted) this.traffic.route(cidr);
   }
 
-  /** The runtime notices a new network configuration by itself, a moment later. */
+  /** Waits until the runtime has loaded the new network configuration, which takes a moment. */
   private async networkReady(): Promise<void> {
     const { clock } = this.options.world;
     const { runtimeFirstMs, runtimeMostMs } = this.limits;

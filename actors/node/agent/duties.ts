@@ -1,5 +1,5 @@
-// What an agent does beside running pods: streams of logs and commands, rotation of logs, measuring of use, making
-// volumes, and the watch over local storage. Puts the parts together; each is in a file of its own.
+// Starts the agent's auxiliary subsystems: log and exec streams, log rotation, usage sampling, volume provisioning, and
+// the local storage and node pressure monitors.
 import type { Bus, Random } from '../../../messaging/ports.ts';
 import type { NodeUse } from '../../../schemas/usage.ts';
 import { type PressureOptions, PressureWatch } from './eviction/watch.ts';
@@ -25,11 +25,11 @@ export interface DutiesOptions {
   readonly bus: Bus;
   readonly random: Random;
   readonly machineUse: (() => Promise<MachineUse | undefined>) | undefined;
-  /** Undefined: nobody tells what is left of the machine. */
+  /** Undefined if the machine's available resources are not measured. */
   readonly pressure: Omit<PressureOptions, 'node' | 'roster'> | undefined;
 }
 
-/** They end when the agent's signal is aborted. */
+/** The subsystems stop when the agent's signal is aborted. */
 export function openDuties(options: DutiesOptions): Duties {
   const { scope, roster, bus, random, machineUse, pressure } = options;
   const { node, clock, signal, limits } = scope;

@@ -1,124 +1,126 @@
-// Every bound of a node's agent, in one place: name, unit, default and why. Specs and embedders may hand in others.
+// All limits of the node agent, with their units, defaults and reasons. Specs and library users can override them.
 
 import type { StreamLimits } from '../../../messaging/stream/index.ts';
 
 export interface AgentLimits {
-  /** How often the node says that it lives. */
+  /** The heartbeat interval. */
   readonly heartbeatMs: number;
-  /** Bound on one request to an actor or the API. */
+  /** Timeout of one request to an actor or the API. */
   readonly requestMs: number;
-  /** What is told and not acknowledged is told again after so long, doubled each time… */
+  /** Delay before the first retry of an unacknowledged message. It doubles with each retry. */
   readonly repeatFirstMs: number;
-  /** …up to this. */
+  /** Maximum delay between retries. */
   readonly repeatMostMs: number;
-  /** A pod that is still being set up is reported after so long, so that a quick start costs one report. */
+  /** Delay before a starting pod is reported, so that a fast start needs only one report. */
   readonly coalesceMs: number;
   /**
-   * A pod of which nothing is new is confirmed after so long, give or take a half: its answer tells whether the pod
-   * still belongs here, since an order to stop may be lost with the host that gave it.
+   * Interval at which an unchanged pod is reported again, with 50% jitter. The reply shows whether the pod still
+   * belongs on this node, since a stop request can be lost when its host fails.
    */
   readonly confirmMs: number;
   /**
-   * A node that was cut off, or stood still, for longer than this may have been taken for lost: all its pods are
-   * confirmed at once. Well below the time after which hosts do so.
+   * After a disconnection or stall longer than this, the node may have been marked as lost, so it confirms all its pods
+   * immediately. Well below the hosts' timeout.
    */
   readonly awayMs: number;
-  /** So long after a reconnection, what the cluster has given to whom meanwhile is known again. */
+  /** Time that the agent allows after a reconnect to catch up with allocations made in the meantime. */
   readonly backMs: number;
-  /** Pods gone whose fence is remembered, so that a late order does not bring one back. */
+  /** Number of removed pods whose fence is kept, so that a delayed request cannot restart one. */
   readonly tombstones: number;
-  /** Bytes of a log read at a time. */
+  /** Bytes per read of a log. */
   readonly logChunkBytes: number;
-  /** Log streams open at a time; one more is refused with TOO_MANY_REQUESTS. */
+  /** Maximum open log streams. Further requests fail with TOO_MANY_REQUESTS. */
   readonly logStreams: number;
-  /** The same for commands run in containers, for attached readers, and for forwarded connections. */
+  /** Maximum open exec, attach and port-forward streams. */
   readonly execStreams: number;
   readonly attachStreams: number;
   readonly portForwardStreams: number;
-  /** Bounds of each stream. */
+  /** Limits of each stream. */
   readonly stream: Partial<StreamLimits>;
-  /** How often the local storage of pods that have a limit on it is measured. */
+  /** Interval for measuring the local storage of pods that have a storage limit. */
   readonly storageLookMs: number;
-  /** How often it is looked at what is left of the machine: kubelet's housekeeping of evictions. */
+  /** Interval for checking node pressure, like kubelet's eviction housekeeping. */
   readonly pressureLookMs: number;
-  /** A condition of pressure holds on for so long: kubelet's eviction-pressure-transition-period. */
+  /** Time before a pressure condition is cleared: kubelet's eviction-pressure-transition-period. */
   readonly pressureTransitionMs: number;
-  /** The longest that eviction waits for current disk usage, for an evicted pod's cleanup, or for space to be freed. */
+  /**
+   * Maximum time that eviction waits for current disk usage, for an evicted pod's cleanup, or for space to be freed.
+   */
   readonly evictionWaitMs: number;
-  /** Over how long processor time in use is measured, when nothing is known from before. */
+  /** Window for measuring CPU usage when there is no earlier sample. */
   readonly usageWindowMs: number;
-  /** What was measured is told again for so long. */
+  /** How long a usage measurement is cached. */
   readonly usageCacheMs: number;
-  /** An earlier measurement of up to this age is where the next one begins. */
+  /** Maximum age of an earlier sample that serves as the baseline for the next measurement. */
   readonly usageRecentMs: number;
-  /** A log larger than this is put aside and a new one begun, as kubelet's containerLogMaxSize. */
+  /** A log file is rotated above this size: kubelet's containerLogMaxSize. */
   readonly logFileBytes: number;
-  /** Files of one run's log that are kept, the one that is written to included: containerLogMaxFiles. */
+  /** Log files kept per run, including the current one: kubelet's containerLogMaxFiles. */
   readonly logFiles: number;
-  /** How often logs are looked at. */
+  /** Interval for checking whether logs need rotation. */
   readonly logLookMs: number;
-  /** How long a runtime may still write to a log put aside what it has read before. */
+  /** How long the runtime may still flush buffered output to a rotated log file. */
   readonly logSettleMs: number;
-  /** Waits between looks at a runtime that does not answer. */
+  /** First and maximum delay between checks of an unavailable runtime. */
   readonly runtimeFirstMs: number;
   readonly runtimeMostMs: number;
-  /** How often what the runtime has is compared with what the agent knows, although nothing was announced. */
+  /** Interval for relisting the runtime's containers, in case an event was missed. */
   readonly relistMs: number;
-  /** Processes and threads that one pod may have; undefined: as many as the machine. */
+  /** Maximum processes and threads per pod. If undefined, only the machine's limit applies. */
   readonly podProcesses: number | undefined;
-  /** How long the state `ErrImagePull` or `RunContainerError` is shown before the back-off that it leads to. */
+  /** How long `ErrImagePull` or `RunContainerError` stays in the status before the back-off reason replaces it. */
   readonly noticeMs: number;
-  /** How often volumes with a limit are looked at: what a container writes in between is not stopped. */
+  /** Interval for measuring volumes that have a size limit. Writes between checks are not blocked. */
   readonly volumeLookMs: number;
-  /** How long one step with a persistent volume may take before users hear of it. */
+  /** Time that one persistent volume operation may take before it is reported to users. */
   readonly volumeStepMs: number;
-  /** What is asked of the machine's storage and takes longer is answered as under way. */
+  /** A storage operation that takes longer is reported as still in progress. */
   readonly storageAnswerMs: number;
-  /** Such orders at a time; one more is refused with TOO_MANY_REQUESTS. */
+  /** Maximum concurrent storage operations. Further requests fail with TOO_MANY_REQUESTS. */
   readonly storageOrders: number;
-  /** Pulls of images under way at a time… */
+  /** Maximum concurrent image pulls. */
   readonly pullsAtOnce: number;
-  /** …and pulls that wait for one of them to end; one more fails, and is tried again like any that failed. */
+  /** Maximum queued image pulls. Further pulls fail and are retried with the usual back-off. */
   readonly pullsWaiting: number;
-  /** How often the progress of a pull is told. */
+  /** Minimum interval between progress reports of a pull. */
   readonly pullProgressMs: number;
-  /** How often unused images are looked for. */
+  /** Interval of image garbage collection. */
   readonly imageCollectionMs: number;
-  /** An image that has been here for less is never removed, since what wants it may be about to come. */
+  /** Minimum age of an image before it can be removed, since a pod may be about to use it. */
   readonly imageAgeMs: number;
-  /** How often it is looked which images there are, although this agent has pulled and removed none. */
+  /** Interval for relisting images when the agent has not pulled or removed any. */
   readonly imagesReportMs: number;
-  /** Images that come within so long are told together. */
+  /** Image changes within this time are reported together. */
   readonly imagesSettleMs: number;
-  /** A ConfigMap or Secret in use is asked for again after so long, give or take a half: news of it may be lost. */
+  /** Interval for refetching a ConfigMap or Secret in use, with 50% jitter, since change notifications can be lost. */
   readonly referenceMs: number;
-  /** After a reconnection the same happens within so long, spread so that nodes do not ask all at once. */
+  /** After a reconnect, refetches are spread over this time so that nodes do not all send requests at once. */
   readonly reconnectSpreadMs: number;
-  /** Facts of nodes heard within so long are looked at together, for the routes to their pods. */
+  /** Node facts that arrive within this time cause a single update of the pod routes. */
   readonly routesSoonMs: number;
-  /** What changes of Services within so long is written to the packet filter together. */
+  /** Service changes within this time are written to the packet filter together. */
   readonly packetsSoonMs: number;
-  /** How often it is looked whether somebody else has changed the rules for packets of Services. */
+  /** Interval for checking whether another program has changed the Service rules in the packet filter. */
   readonly packetsLookMs: number;
-  /** A node that failed so often to answer for addresses of load balancers says so, and others do. */
+  /** Failed attempts to announce load balancer addresses before the node reports it and other nodes take over. */
   readonly addressAttempts: number;
-  /** Before a pod of a Service is told to end, it is waited so long for all nodes to lead nothing new to it… */
+  /** Before a Service's pod is stopped, the maximum wait for all nodes to stop routing new connections to it. */
   readonly drainMs: number;
-  /** …but only so long for one that was silent last time… */
+  /** The shorter wait for a node that did not reply last time. */
   readonly drainSilentMs: number;
-  /** …and those that have not answered are asked again after this. */
+  /** Delay before the drain request is resent to nodes that have not replied. */
   readonly drainAgainMs: number;
-  /** Pods of other nodes that are waited with at a time; one more is answered when it is asked for again. */
+  /** Maximum pending drain requests for other nodes' pods. Further ones are handled when they are resent. */
   readonly drains: number;
-  /** After that it is waited so long for the pod to take the connections that were led to it. */
+  /** After the drain, the maximum wait for the pod to accept the connections already routed to it. */
   readonly takeMs: number;
-  /** What changes of Services within so long is written to the disk together. */
+  /** Service changes within this time are written to disk together. */
   readonly servicesKeptMs: number;
-  /** Bound on a request to a pod by the subject of its Service. */
+  /** Timeout of a request that is forwarded from a Service's NATS subject to a pod. */
   readonly subjectMs: number;
-  /** Such requests at once. */
+  /** Maximum concurrent requests forwarded from NATS subjects to pods. */
   readonly subjectRequests: number;
-  /** Bound on a hook after the start of a container; Kubernetes has none. */
+  /** Timeout of a postStart hook. Kubernetes has none. */
   readonly postStartSeconds: number;
 }
 

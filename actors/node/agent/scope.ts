@@ -1,4 +1,4 @@
-// What every pod of a node shares: the ports, the node's name and addresses, the compiled machines, the limits.
+// The dependencies that all pods of a node share: ports, the node's name and addresses, compiled machines and limits.
 
 import type { ActorId } from '../../../messaging/identity.ts';
 import type { Clock, Trace } from '../../../messaging/ports.ts';
@@ -28,11 +28,11 @@ import type { Attachments } from './storage/attachments.ts';
 
 export type Note = (involved: Involved, occurrence: Occurrence) => void;
 
-/** What pods need of images. */
+/** The image manager, as pods use it. */
 export interface Images {
-  /** Gets an image here; together with others that want it. Errors: those of the runtime, TOO_MANY_REQUESTS. */
+  /** Pulls an image, sharing the pull with concurrent requests. Errors: the runtime's errors, TOO_MANY_REQUESTS. */
   pull(order: PullOrder): Promise<Pulled>;
-  /** A container is about to be made from this image: it must stay. */
+  /** Protects an image from garbage collection, because a container is about to be created from it. */
   handedOut(imageRef: string): void;
 }
 
@@ -45,7 +45,7 @@ export interface NodeScope {
   readonly runtime: RuntimeLink;
   readonly files: Files;
   readonly volumes: Volumes;
-  /** Persistent volumes, and which pods have them. */
+  /** Persistent volumes and the pods that use them. */
   readonly storage: Attachments;
   /** ConfigMaps and Secrets of the cluster. */
   readonly references: References;
@@ -54,8 +54,8 @@ export interface NodeScope {
   /** Services of the cluster, with their endpoints. */
   readonly services: ServiceView;
   /**
-   * Resolves when nobody leads anything new to the pod by a Service and it has taken what was, at the latest after so
-   * long.
+   * Resolves when no node routes new Service connections to the pod and it has accepted the pending ones, or after
+   * `mostMs`.
    */
   readonly leaveServices: (pod: Pod, sandbox: SandboxFound | undefined, mostMs: number) => Promise<void>;
   /** Resolves when the pod's NetworkPolicies are enforced; undefined if there is nothing to wait for. */
@@ -65,7 +65,7 @@ export interface NodeScope {
   readonly announce: Announce;
   readonly note: Note;
   readonly limits: AgentLimits;
-  /** Parent of the pods' control groups. */
+  /** Parent of the pods' cgroups. */
   readonly cgroupRoot: string;
   readonly cgroups: Cgroups;
   readonly capacity: NodeCapacity;
@@ -74,7 +74,7 @@ export interface NodeScope {
   readonly signal: AbortSignal;
 }
 
-/** One for all agents of a process: a stepper holds no state of any actor. */
+/** Shared by all agents in a process, since a stepper holds no actor state. */
 export const podStepper = new Stepper<PodContext>(podMachine);
 export const probeStepper = new Stepper<ProbeContext>(probeMachine);
 export const containerStepper = new Stepper<ContainerContext>(containerMachine);
@@ -96,7 +96,7 @@ export const ANNOTATION = {
   strikes: 'troupe.dev/restart-strikes',
 } as const;
 
-/** The object that Events about a node are about. Its uid is left out: the agent may be older than the object. */
+/** The involved object for Events about a node. The UID is empty, because the agent can outlive the Node object. */
 export function nodeReference(name: string): Involved {
   return { kind: 'Node', apiVersion: 'v1', namespace: '', name, uid: '' };
 }

@@ -1,4 +1,4 @@
-// An agent's metrics and spans. An order with a traceparent puts its pod into that trace: the pod's CRI calls become
+// An agent's metrics and spans. A request with a traceparent adds its pod to that trace: the pod's CRI calls become
 // spans, and its reports carry the trace back to the Pod actor.
 
 import { decode, HEADER } from '../../../messaging/envelope.ts';
@@ -50,7 +50,7 @@ export class AgentTelemetry {
     ];
   }
 
-  /** Traces a request from a host. The roster must have received it already. */
+  /** Traces a request from a host. Call it after the request was passed to the pod workers. */
   received<T>(verb: string, message: Message, work: Promise<T>): Promise<T> {
     const { tracer, clock } = this.world;
     const parent = tracer && message.headers[HEADER.traceparent];
@@ -135,7 +135,7 @@ export class AgentTelemetry {
   }
 }
 
-/** Empty for a malformed order, which the inbox rejects. */
+/** Empty for a malformed request, which the request handler rejects. */
 function uidIn({ data }: Message): string {
   try {
     const body = decode(data) as { uid?: string; pod?: { metadata: { uid: string } } };

@@ -1,5 +1,5 @@
-// What is left of a time that began earlier, perhaps by another clock: none of it when that lies long back, and never
-// more than all of it, should the clock have been set back. Pure.
+// The remaining part of a duration that began at `since`. Clamped between zero and the full duration, in case the clock
+// was set back or `since` comes from another clock. Pure.
 
 export function leftOf(wholeMs: number, since: number, now: number): number {
   return Math.min(Math.max(since + wholeMs - now, 0), wholeMs);

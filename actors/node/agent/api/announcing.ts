@@ -1,5 +1,5 @@
-// Announces facts of pods that only their node knows, in the form that actors announce theirs. News, not state: nothing
-// is kept for later when the cluster is away.
+// Publishes pod facts that only the node knows, in the same format as actors' facts. Best effort: facts are not
+// buffered while the cluster is unreachable.
 import { keyOf } from '../../../../messaging/identity.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
@@ -11,7 +11,7 @@ interface FactData {
   readonly [more: string]: unknown;
 }
 
-/** `data` holds the `state`, and whatever else the fact tells. */
+/** `data` holds the `state` and any other fields of the fact. */
 export type Announce = (pod: Pod, fact: string, data: FactData) => void;
 
 export interface AnnouncerOptions {
@@ -19,7 +19,7 @@ export interface AnnouncerOptions {
   readonly clock: Clock;
   readonly cluster: string;
   readonly node: string;
-  /** Tells this life of the agent from others, so that no two facts have one id. */
+  /** Identifies this run of the agent, which keeps fact IDs unique across restarts. */
   readonly incarnation: string;
 }
 

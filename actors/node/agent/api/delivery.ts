@@ -1,5 +1,5 @@
-// Tells somebody the newest state of something until it is acknowledged: at most one message under way, the newest
-// content wins, repeated with growing delay. Bounded by nature: there is one of these per thing told about.
+// Sends the latest state until it is acknowledged, retrying with back-off. At most one message is in flight, and
+// changes are coalesced, so there is no queue to bound.
 
 import type { Clock, Timer } from '../../../../messaging/ports.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
@@ -8,7 +8,7 @@ import type { AgentLimits } from '../limits.ts';
 export interface DeliveryOptions {
   readonly clock: Clock;
   readonly limits: Pick<AgentLimits, 'repeatFirstMs' | 'repeatMostMs'>;
-  /** Sends what is true now; resolves when it was acknowledged, rejects when it has to be repeated. */
+  /** Sends the current state. Resolves when it is acknowledged; a rejection causes a retry. */
   readonly send: () => Promise<void>;
 }
 
@@ -26,14 +26,14 @@ export class Delivery {
     this.options = options;
   }
 
-  /** Something changed: tell it within `delayMs`. 0: at the end of this turn. */
+  /** Marks the state as changed and sends it within `delayMs`. With 0, sends it at the end of this turn. */
   changed(delayMs: number): void {
     this.isDirty = true;
     if (this.isUnderWay || this.isRepeating || this.isStopped) return;
     this.arm(delayMs);
   }
 
-  /** What has to be repeated is repeated now, since the way is open again. */
+  /** Runs a pending retry immediately, for example after a reconnect. */
   hurry(): void {
     if (!this.isRepeating || this.isUnderWay || this.isStopped) return;
     this.failures = 0;
@@ -46,7 +46,7 @@ export class Delivery {
     this.timer = undefined;
   }
 
-  /** Arms the timer unless it fires earlier anyway. */
+  /** Sets the timer unless it is already due earlier. */
   private arm(delayMs: number): void {
     const { clock } = this.options;
     const dueAt = clock.monotonic() + delayMs;

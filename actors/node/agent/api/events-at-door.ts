@@ -1,5 +1,5 @@
-// The bucket of Kubernetes Events as an agent reaches it: through the door, since a node may not write to the store
-// itself. Hosts let it write its own Events.
+// Writes an agent's Kubernetes Events through the NATS API, because a node may not write to the store directly. Hosts
+// allow a node to write its own Events.
 import { decode } from '../../../../messaging/envelope.ts';
 import { idOfKey } from '../../../../messaging/identity.ts';
 import type { Bucket } from '../../../../messaging/ports.ts';
@@ -15,7 +15,7 @@ export function eventsAtDoor(wire: Pick<Wire, 'ask'>): Pick<Bucket, 'put' | 'upd
   };
   return {
     put: (key, value) => write('apply', key, value),
-    /** Only where there is none: hosts compare for nobody else. */
+    /** Only revision 0 (create) is checked, because the API offers nodes no other compare-and-set. */
     async update(key, value, expected) {
       try {
         return await write(expected === 0 ? 'create' : 'apply', key, value);

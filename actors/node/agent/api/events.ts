@@ -1,4 +1,5 @@
-// Reads what arrives in an agent's mailbox. The only file here that runs codecs; what does not fit is BAD_REQUEST.
+// Decodes the requests that an agent receives. This is the only agent file that runs codecs. An invalid request throws
+// BAD_REQUEST.
 
 import type * as t from 'io-ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -65,7 +66,7 @@ export const readUnsnapshot = (value: unknown): RemoveSnapshot => read(RemoveSna
 export const readMeasure = (value: unknown): Measure => read(Measure, value);
 export const readLogs = (value: unknown): LogsRequest => read(LogsRequest, value);
 
-/** The pod was checked where it entered the cluster; here only what the agent builds paths from. */
+/** The API has already validated the pod. This only checks the fields that the agent builds paths from. */
 export function readRun(
   value: unknown,
   mountsTokens = false,

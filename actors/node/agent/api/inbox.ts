@@ -1,5 +1,4 @@
-// The agent's mailbox on the bus: reads a message, has it done, answers. Decides nothing; any failure becomes an
-// answer.
+// Handles the agent's NATS requests: decodes each one, dispatches it and replies. Every failure becomes an error reply.
 import { asTroupeError, decode, encode, HEADER, respondError } from '../../../../messaging/envelope.ts';
 import type { Message } from '../../../../messaging/ports.ts';
 import { parseNodeVerb } from '../../../../messaging/subjects.ts';
@@ -17,27 +16,27 @@ export interface InboxOptions {
   readonly node: string;
   readonly roster: Roster;
   readonly mountsTokens?: boolean;
-  /** False until pods can get addresses. */
+  /** False until the pod network is ready. */
   readonly isOpen: () => boolean;
-  /** Answers some verbs by itself, with streams. */
+  /** Handles the streaming verbs and sends their replies. */
   readonly streams: NodeStreams;
   readonly usage: () => Promise<NodeUse>;
   readonly storage: StorageDesk;
   readonly telemetry: AgentTelemetry;
-  /** Of this machine among those that have been the node. */
+  /** The epoch of this machine's registration. It increases each time another machine takes over the node name. */
   readonly epoch: () => number | undefined;
-  /** Another machine is the node by now. */
+  /** Called when another machine has taken over the node name. */
   readonly onTaken: () => void;
 }
 
-/** Kubernetes' words for a node that is not there yet. */
+/** The Kubernetes scheduler's message for a node that is not ready. */
 const NOT_READY = 'node(s) had untolerated taint {node.kubernetes.io/not-ready: }';
 
 export function answer(options: InboxOptions, message: Message): void {
   const verb = parseNodeVerb(message.subject);
   const [meant, own] = [Number(message.headers[HEADER.epoch] ?? Number.NaN), options.epoch()];
   if (own !== undefined && meant > own) {
-    // Not for this machine: the one that it is for hears it, too, and answers.
+    // The request is for a newer holder of the node name, which also receives it and replies.
     options.onTaken();
     return;
   }

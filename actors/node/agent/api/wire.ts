@@ -1,5 +1,5 @@
-// How an agent speaks to actors and to the API: request, reply, error as a typed error, all of it below the node's own
-// prefix, which proves who speaks. What fails is not tried again here.
+// The agent's client for actors and the NATS API. Error replies are thrown as typed errors. All subjects are under the
+// node's own prefix, which authenticates the sender. Callers retry failed requests.
 
 import { CLIENT_LIMITS } from '../../../../messaging/client/limits.ts';
 import { question } from '../../../../messaging/client/question.ts';
@@ -13,9 +13,9 @@ import type { AgentLimits } from '../limits.ts';
 
 export class Wire {
   readonly subjects: Subjects;
-  /** Of this machine among those that have been the node; undefined while it is not. */
+  /** The epoch of this machine's registration. Undefined while it does not hold the node name. */
   epoch: number | undefined;
-  /** Another machine is the node by now. */
+  /** Called when another machine has taken over the node name. */
   onTaken: () => void = () => {};
   /** Observes each event for an actor, and returns its traceparent. */
   onSend: (event: object) => string | undefined = () => undefined;
@@ -32,14 +32,14 @@ export class Wire {
     this.limits = options.limits;
   }
 
-  /** Tells an actor's mailbox; resolves to its answer. */
+  /** Sends an event to an actor's mailbox and resolves to its reply. */
   tell(id: ActorId, event: object): Promise<unknown> {
     const subject = this.subjects.fromNode(this.node).mail(shardOf(id, this.shards), id);
     const traceparent = this.onSend(event);
     return this.request(subject, event, traceparent ? { [HEADER.traceparent]: traceparent } : undefined);
   }
 
-  /** Asks the public API: one host and then another, since the first may stand still. */
+  /** Sends an API request. It is resent to another host if the first one stalls. */
   ask(verb: string, id: ActorId, body?: object, options?: object): Promise<unknown> {
     const more: Record<string, string> = options ? { [HEADER.options]: JSON.stringify(options) } : {};
     const isRead = verb === 'get' || verb === 'list' || verb === 'token';
@@ -56,12 +56,12 @@ export class Wire {
     return this.request(this.subjects.fromNode(this.node).policies, undefined, {}, CLIENT_LIMITS.readAgainMs);
   }
 
-  /** News of a pod, for hosts to pass on. */
+  /** Publishes a pod's fact for the hosts to forward. */
   announce(id: ActorId, fact: string, body: object): void {
     this.publish(this.subjects.fromNode(this.node).fact(id, fact), body);
   }
 
-  /** Publishes when there is a connection; nothing is kept for later. */
+  /** Publishes if connected. Nothing is buffered. */
   publish(subject: string, body: object): void {
     if (this.world.bus.status === 'connected') this.world.bus.publish(subject, encode(body));
   }

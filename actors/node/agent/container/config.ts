@@ -1,5 +1,5 @@
-// A container as the runtime is to make it: command, environment, resources, security. Pure; what cannot be made is
-// thrown as a ConfigProblem, which users see as CreateContainerConfigError.
+// Builds the runtime configuration of a container: command, environment, resources and security. Pure. An invalid
+// configuration throws a `ConfigProblem`, which users see as CreateContainerConfigError.
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { oomScoreAdjustOf } from '../../../../schemas/pod/qos.ts';
@@ -16,7 +16,7 @@ export interface RunOf {
   readonly strikes: number;
   readonly imageRef: string;
   readonly fence: number;
-  /** Whom the image runs as, where that matters. */
+  /** The image's user. Only set if the security context depends on it. */
   readonly image?: ImageUser;
   readonly env: Environment;
   /** The container whose PID namespace an ephemeral container joins. */

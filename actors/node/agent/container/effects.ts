@@ -1,5 +1,5 @@
-// Performs what a container's machine asks for, against the runtime. Decides nothing; each is safe to repeat, since
-// name and attempt identify a run: what is there already is taken as made.
+// Performs the container machine's effects against the runtime. All are idempotent: the container name and attempt
+// identify a run, and an existing run counts as created.
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../../messaging/envelope.ts';
@@ -41,9 +41,9 @@ export interface ContainerScope {
   readonly place: PodPlace;
   readonly references: RememberedReferences;
   note(type: 'Normal' | 'Warning', reason: string, message: string): void;
-  /** Says that the runtime knows this container by `id`. */
+  /** Records the ID that the runtime assigned to this container. */
   madeAs(id: string): void;
-  /** Ids of earlier runs that are no longer needed. */
+  /** IDs of earlier runs that can be removed. */
   outdated(): readonly string[];
   /** The ID of another container of the pod, while it runs. */
   runningId(name: string): string | undefined;
@@ -51,13 +51,13 @@ export interface ContainerScope {
   /** Resolves when the pod's NetworkPolicies are enforced. */
   protect(): Promise<void> | undefined;
   folder(): Promise<void>;
-  /** Of the pod; of the node when the pod uses its network. */
+  /** The pod's IP, or the node's IP if the pod uses the host network. */
   readonly address: string;
   watch(run: Watched): void;
   unwatch(): void;
-  /** Runs a hook of the run `id`; the same hook is run once, however often it is asked for. */
+  /** Runs a lifecycle hook of the run `id`. Repeated calls share one execution. */
   hook(name: HookName, id: string, withinSeconds: number): Promise<string | undefined>;
-  /** What of the pod's volumes this run gets mounted. Throws a ConfigProblem. */
+  /** The volume mounts of this run. Throws a `ConfigProblem` if a mount is invalid. */
   mounts(attempt: number, env: ReadonlyMap<string, string>): Promise<Mount[]>;
 }
 
@@ -159,7 +159,7 @@ function pidTargetOf({ pod, container, runningId }: ContainerScope): string | un
   return id;
 }
 
-/** Errors: a ConfigProblem in kubelet's words when nobody has told yet which Services there are. */
+/** Errors: a `ConfigProblem` with kubelet's message if the Services have not been listed yet. */
 async function servicesFor({ node, pod }: ContainerScope): Promise<Environment> {
   const { services, clock, limits } = node;
   const over = new AbortController();
@@ -176,7 +176,10 @@ async function servicesFor({ node, pod }: ContainerScope): Promise<Environment> 
   );
 }
 
-/** Something that the environment is made of has changed: trying again may help, after a moment to be seen. */
+/**
+ * Waits for a change to a ConfigMap or Secret that the environment references, so that the container is retried early.
+ * The error stays in the status for at least `noticeMs`.
+ */
 async function changed(scope: ContainerScope): Promise<ContainerEvent | undefined> {
   const { pod, container, references } = scope;
   const { clock, limits } = scope.node;
@@ -192,7 +195,9 @@ async function changed(scope: ContainerScope): Promise<ContainerEvent | undefine
   return { type: 'references.changed' };
 }
 
-/** The name and attempt are taken: by ourselves, in a call whose answer was lost. */
+/**
+ * Handles "already exists" by returning the ID of the container that an earlier call created before its reply was lost.
+ */
 async function taken(scope: ContainerScope, run: Creation, error: unknown): Promise<string> {
   if (runtimeErrorKind(error) !== 'alreadyExists' || !hasCode(error, 'RUNTIME')) throw error;
   if (typeof error.details.id === 'string') return error.details.id;
@@ -253,7 +258,7 @@ async function preStop(
   return { type: 'preStop.done', at: scope.node.clock.now() };
 }
 
-/** What a hook has printed may hold secrets, which do not belong in an Event. */
+/** A hook's output may contain secrets, so it is logged but left out of the Event. */
 function noteHookFailure(
   { node, pod, container, note }: ContainerScope,
   hook: string,
@@ -272,7 +277,7 @@ async function stopContainer(
   return { type: 'container.exited' };
 }
 
-/** The run as the runtime shows it now; one that is not there any more has ended, nobody knows how. */
+/** Inspects a run. A container that no longer exists is reported as exited with an unknown status. */
 export async function seen(node: NodeScope, id: string): Promise<{ observation: Observation; at: number }> {
   try {
     const status = await node.runtime.call((runtime) => runtime.containerStatus(id));
@@ -303,7 +308,7 @@ const VANISHED: Omit<Observation, 'id'> = {
   message: 'The container could not be located when the pod was terminated',
 };
 
-/** A run as the runtime shows it, with what it left as its last words. */
+/** Converts the runtime's status to an observation, including the termination message. */
 export async function observed(node: NodeScope, status: ContainerStatus): Promise<Observation> {
   return observationOf({ ...status, message: await messageOf(node, status) });
 }

@@ -1,6 +1,6 @@
-// The environment of a container: whole ConfigMaps and Secrets first, then its variables in order, each from a text or
-// a source, as kubelet does it. A later one takes the place of an earlier one of its name. Reads references and nothing
-// else; what is missing is a ConfigProblem in kubelet's words, which name objects and keys and never a value.
+// Builds a container's environment as kubelet does: `envFrom` first, then `env` in order. A later variable overrides an
+// earlier one with the same name. Only reads ConfigMaps and Secrets. A missing one throws a `ConfigProblem` with
+// kubelet's message, which names objects and keys but never values.
 
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { fromBase64 } from '../../../../schemas/base64.ts';
@@ -17,9 +17,9 @@ export interface EnvironmentOf {
   readonly pod: Pod;
   readonly container: Container;
   readonly place: PodPlace;
-  /** Variables of Services: used by others, and given where no other has their name. */
+  /** Service variables. Other variables can reference and override them. */
   readonly services?: Environment;
-  /** The object, or undefined when there is none. */
+  /** Returns the object, or undefined if it does not exist. */
   readonly read: (reference: Reference) => Promise<KubeObject | undefined>;
 }
 
@@ -37,7 +37,7 @@ export async function environmentOf(options: EnvironmentOf): Promise<Environment
   const { container } = options;
   const reader = new Reader(options);
   const env = new Map<string, string>();
-  // Since Kubernetes 1.34 every key that an object may have is a name that a variable may have: none is left out.
+  // Since Kubernetes 1.34, every valid key is also a valid variable name, so no key is skipped.
   for (const { prefix = '', configMapRef, secretRef } of container.envFrom ?? []) {
     const values = configMapRef
       ? await reader.all('configmaps', configMapRef)
@@ -52,7 +52,7 @@ export async function environmentOf(options: EnvironmentOf): Promise<Environment
   return env;
 }
 
-/** The objects that the environment of a container is made of. */
+/** The ConfigMaps and Secrets that a container's environment references. */
 export function referencesOf(pod: Pod, { env = [], envFrom = [] }: Container): Reference[] {
   const namespace = pod.metadata.namespace ?? 'default';
   const found = new Map<string, Reference>();
@@ -92,7 +92,7 @@ async function variableText(
   return text;
 }
 
-/** `$(NAME)` is replaced when NAME is known, `$$` is a dollar sign, everything else stays. */
+/** Expands `$(NAME)` if NAME is defined, and `$$` to a dollar sign. All other text is unchanged. */
 export function expandVariables(text: string, env: Environment, further?: Environment): string {
   if (!text.includes('$')) return text;
   return text.replace(/\$(?:\$|\(([^)]*)\))/g, (whole, name?: string) => {
@@ -103,7 +103,7 @@ export function expandVariables(text: string, env: Environment, further?: Enviro
 
 type Values = ReadonlyMap<string, () => string>;
 
-/** Reads each object once. */
+/** Reads ConfigMaps and Secrets, each at most once. */
 class Reader {
   private readonly options: EnvironmentOf;
   private readonly namespace: string;
@@ -152,7 +152,7 @@ class Reader {
   }
 }
 
-/** Refused here, since a runtime that refuses it would quote it. */
+/** Rejects invalid values here, because the runtime's error message would quote the value. */
 function textOf(value: string, isBase64: boolean, place: string): string {
   let text: string;
   try {

@@ -1,4 +1,4 @@
-// The questions by which a container's machine chooses its way. Pure: each looks at what is known and at one event.
+// Guards of the container machine. Each is a pure function of the context and one event.
 import { eventOf } from '../../../kernel/registry/machine-types.ts';
 import { type ContainerContext, type ContainerEvent, seenIn, wantsRestart } from './run.ts';
 
@@ -7,7 +7,7 @@ interface Asked {
   readonly event: ContainerEvent;
 }
 
-/** An exit announced but not yet seen is looked for so often before it counts as a false alarm. */
+/** Inspections after an exit event before the event is treated as spurious. */
 const MOST_LOOKS = 5;
 
 const isEnding = (context: ContainerContext) => context.endBy !== undefined;
@@ -16,7 +16,7 @@ const turned = (event: ContainerEvent) => eventOf(event, 'probe.turned');
 
 export const containerGuards = {
   isStopAsked: ({ context }: Asked) => context.isStopAsked,
-  /** Nobody waits for a hook that has no time. */
+  /** The grace period is zero, so the preStop hook is not awaited. */
   isForced: ({ event }: Asked) => stop(event).by <= stop(event).at,
   isSooner: ({ context, event }: Asked) => stop(event).by < (context.endBy ?? Number.POSITIVE_INFINITY),
   mustPreStop: ({ context, event }: Asked) =>
@@ -25,7 +25,7 @@ export const containerGuards = {
   mustPostStart: ({ context }: Asked) => context.settings.hasPostStart && !context.isHooked,
   hasEnded: ({ event }: Asked) => seenIn(event).observation.state === 'exited',
   isCreated: ({ event }: Asked) => seenIn(event).observation.state === 'created',
-  /** Its start went unanswered, and it did start. */
+  /** The start call failed or timed out, but the container did start. */
   hasStarted: ({ context, event }: Asked) =>
     !isEnding(context) &&
     context.current?.state === 'created' &&
@@ -44,5 +44,5 @@ export const containerGuards = {
   isStartup: ({ event }: Asked) => turned(event).probe === 'startup' && turned(event).ok,
 };
 
-/** Failures to start that are shown for a moment before the back-off. */
+/** Start failures that stay in the status briefly before CrashLoopBackOff replaces them. */
 const NOTICED = new Set(['RunContainerError', 'PostStartHookError']);

@@ -1,5 +1,5 @@
-// Runs what a container's lifecycle asks for after its start and before its end, once for each run. Says in words why
-// one failed; what follows from that is the machine's business.
+// Runs a container's postStart and preStop hooks and returns a message if one fails. The container machine decides how
+// to handle the failure.
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { LifecycleAction } from '../../../../schemas/pod/probe.ts';
 import { httpQuestion, runCommand } from '../probes/ask.ts';
@@ -7,7 +7,7 @@ import type { ContainerScope } from './effects.ts';
 
 export type HookName = 'postStart' | 'preStop';
 
-/** Undefined when all went well. An HTTP hook has done its work with whatever answer it gets. */
+/** Returns the failure message, or undefined on success. An HTTP hook succeeds with any response status. */
 export async function runHook(
   scope: ContainerScope,
   name: HookName,

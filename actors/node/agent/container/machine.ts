@@ -1,17 +1,17 @@
-// One container's decisions: pull, create, start, and what to do when it ends. Never touches the world: what a state
-// wants is asked for on entry, and comes back as an event. Times come in events, so that back-off is exact and pure.
-// The state is volatile: after a crash of the agent it is worked out anew from what the runtime remembers.
+// The state machine of one container: pull, create, start, restart and terminate. It performs no I/O: states request
+// effects on entry, and results arrive as events. Events carry the time, which keeps back-off exact and pure. The state
+// is not stored; after an agent restart it is rebuilt from the runtime.
 
 import type { ContainerSettings } from './run.ts';
 import { containerSetup, FRESH } from './setup-machine.ts';
 
-/** A container that runs is to end: after its hook, if there is one and time for it. */
+/** Stops a running container, after its preStop hook if it has one and the grace period allows. */
 const STOP = [
   { guard: 'mustPreStop', target: 'preStopping', actions: ['keepStop', 'noteStopping'] },
   { target: 'stopping', actions: ['keepStop', 'noteStopping'] },
 ] as const;
 
-/** A probe says that it is not well. */
+/** Stops a container whose liveness or startup probe failed. */
 const ILL = [
   { guard: 'hasPreStop', target: 'preStopping', actions: ['keepIllness', 'noteIllness'] },
   { target: 'stopping', actions: ['keepIllness', 'noteIllness'] },
@@ -46,7 +46,8 @@ export const containerMachine = containerSetup.createMachine({
         'container.stop': { target: 'terminated', actions: 'keepStop' },
       },
     },
-    // Nothing is made yet: an end that is asked for waits for no pull, which goes on for whoever else wants the image.
+    // No container exists yet, so a stop does not wait for the pull. The pull continues for other containers that need
+    // the image.
     pulling: {
       entry: { type: 'ensureImage', params: ({ context }) => ({ attempt: context.restarts }) },
       on: {
@@ -83,7 +84,7 @@ export const containerMachine = containerSetup.createMachine({
         'container.stop': { target: 'terminated', actions: 'keepStop' },
       },
     },
-    // Nothing will change unless the pod does.
+    // A permanent failure. There is no retry.
     refused: {
       tags: 'settled',
       on: { 'container.stop': { target: 'terminated', actions: 'keepStop' } },
@@ -110,7 +111,7 @@ export const containerMachine = containerSetup.createMachine({
         'container.stop': { actions: 'keepStop' },
       },
     },
-    // What it was made of may be there sooner than it is tried again.
+    // Retries early if a referenced ConfigMap or Secret changes.
     configBackOff: {
       entry: 'awaitChange',
       after: { configRetry: 'pulling' },
@@ -131,11 +132,11 @@ export const containerMachine = containerSetup.createMachine({
         'container.startFailed': { target: 'deciding', actions: ['see', 'showStartFailure'] },
         'container.exited': { actions: 'hearExit' },
         'container.stop': { actions: 'keepStop' },
-        // Nobody knows whether it was started.
+        // The container may or may not have started.
         'effect.failed': 'inspecting',
       },
     },
-    // It runs; but it has not started before its hook is done.
+    // The process is running, but the container only counts as started after its postStart hook.
     up: { always: [{ guard: 'mustPostStart', target: 'postStarting' }, { target: 'running' }] },
     postStarting: {
       entry: { type: 'runPostStart', params: ({ context }) => ({ id: context.current!.id }) },
@@ -179,7 +180,7 @@ export const containerMachine = containerSetup.createMachine({
         ],
       },
     },
-    // An exit was announced: how did it end? The runtime's own record may come a little after its announcement.
+    // Fetches the exit status after an exit event. The runtime's status can lag slightly behind its event.
     inspecting: {
       entry: { type: 'inspect', params: ({ context }) => ({ id: context.current!.id }) },
       after: { lookAgain: { target: 'inspecting', reenter: true, actions: 'countLook' } },

@@ -1,5 +1,5 @@
-// What a container's machine knows of its runs, and the pure rules about them: when one is started anew, and how long
-// that has to wait. Times come in with events, so that back-off is exact.
+// The context and events of the container machine, and the pure rules for restarts and back-off. Events carry the time,
+// which keeps back-off exact.
 
 import { backOff } from '../../../../schemas/back-off.ts';
 import { eventOf } from '../../../kernel/registry/machine-types.ts';
@@ -9,11 +9,11 @@ import { leftOf } from '../time-left.ts';
 export const PULL_BACK_OFF_MS = 10_000;
 export const CRASH_BACK_OFF_MS = 10_000;
 export const MOST_BACK_OFF_MS = 300_000;
-/** What a container is given at least after its hook or others have used up the grace. */
+/** The minimum grace period that a container gets after its hook or other containers have used up the pod's. */
 export const LEAST_GRACE_SECONDS = 2;
-/** A container that ran for so long is forgiven its earlier crashes. */
+/** The crash back-off is reset once a container has run this long. */
 export const FORGIVEN_AFTER_MS = 600_000;
-/** How long Kubernetes waits before it tries again what the runtime or the configuration refused. */
+/** Delay before retrying after a runtime or configuration error, as in Kubernetes. */
 export const CONFIG_RETRY_MS = 10_000;
 
 /** One run of a container, as last seen in the runtime. Times are epoch milliseconds, 0 when unknown. */
@@ -36,7 +36,7 @@ export interface Waiting {
   readonly message?: string;
 }
 
-/** Says for some exit codes that the container is started anew, whatever its policy. */
+/** Restarts the container on certain exit codes, regardless of its restart policy. */
 export interface RestartRule {
   readonly operator: 'In' | 'NotIn';
   readonly values: readonly number[];
@@ -45,9 +45,9 @@ export interface RestartRule {
 export interface ContainerSettings {
   readonly restartPolicy: 'Always' | 'OnFailure' | 'Never';
   readonly restartRules: readonly RestartRule[];
-  /** An init container is started anew only when it failed. A sidecar does not count as one. */
+  /** An init container restarts only if it failed. False for sidecars. */
   readonly init: boolean;
-  /** The pod's: what a container gets that is ended to be started anew. */
+  /** The pod's grace period, used when a container is stopped for a restart. */
   readonly graceSeconds: number;
   readonly hasPostStart: boolean;
   readonly hasPreStop: boolean;
@@ -56,7 +56,7 @@ export interface ContainerSettings {
   readonly backOffBaseMs: number;
   readonly backOffMostMs: number;
   readonly noticeMs: number;
-  /** `nginx_default(uid)`-like texts for messages. */
+  /** Identifies the pod in messages, such as `nginx_default(uid)`. */
   readonly podLabel: string;
   readonly name: string;
   readonly image: string;
@@ -64,11 +64,11 @@ export interface ContainerSettings {
 
 export interface ContainerContext {
   readonly settings: ContainerSettings;
-  /** Runs before this one: Kubernetes' restart count, and the attempt in the runtime. */
+  /** The number of earlier runs: `restartCount` in Kubernetes, and the attempt in the runtime. */
   readonly restarts: number;
-  /** Restarts since it last ran long enough. */
+  /** Restarts since the back-off was last reset. */
   readonly strikes: number;
-  /** Failed pulls in a row. */
+  /** Consecutive failed pulls. */
   readonly pulls: number;
   readonly looks: number;
   readonly imageRef: string;
@@ -76,25 +76,25 @@ export interface ContainerContext {
   /** The run before the current one. */
   readonly last?: Observation;
   readonly waiting?: Waiting;
-  /** Its postStart hook is done, its startup probe has succeeded, its readiness probe says yes. */
+  /** Whether the postStart hook has finished, the startup probe has succeeded, and the readiness probe passes. */
   readonly isHooked: boolean;
   readonly isStarted: boolean;
   readonly isReady: boolean;
   readonly isAdopted: boolean;
-  /** Epoch milliseconds by which it has to have ended, and the seconds that are left when its end begins. */
+  /** The termination deadline in epoch milliseconds, and the seconds of grace left when termination begins. */
   readonly endBy?: number;
   readonly graceSeconds?: number;
-  /** The end was asked for, for good. */
+  /** A stop was requested, so the container is not restarted. */
   readonly isStopAsked: boolean;
-  /** It is ended because it is not well, and started anew unless it never restarts. */
+  /** The container is being stopped after a failed probe. It restarts unless its policy is `Never`. */
   readonly isUnwell: boolean;
-  /** It is stopped for a new image, and restarts whatever its policy. */
+  /** The container is being stopped for a new image. It restarts regardless of its policy. */
   readonly isOutdated?: boolean;
   readonly exitHeard: boolean;
   readonly restartDelayMs: number;
 }
 
-/** What is remembered of a run's health, so that an agent that comes back need not ask first. */
+/** The stored probe results of a run, so that a restarted agent can report them without probing first. */
 export interface Health {
   readonly id: string;
   readonly started: boolean;
@@ -141,7 +141,7 @@ export type Seen = Of<(typeof SEEN)[number]>;
 /** Narrows to the events that carry an observation. */
 export const seenIn = (event: ContainerEvent): Seen => eventOf(event, ...SEEN);
 
-/** Kubernetes' text of a duration: `10s`, `1m20s`, `5m0s`. */
+/** Formats a duration as Kubernetes does: `10s`, `1m20s`, `5m0s`. */
 export function durationText(ms: number): string {
   const seconds = Math.round(ms / 1_000);
   const minutes = Math.floor(seconds / 60);
@@ -152,7 +152,7 @@ export function crashDelayMs({ strikes, settings }: ContainerContext): number {
   return strikes === 0 ? 0 : backOff(strikes - 1, settings.backOffBaseMs, settings.backOffMostMs);
 }
 
-/** Seconds from now to then; never more than were there before, should the clock be set back. */
+/** Seconds from `at` until `by`, capped at `most` in case the clock is set back. */
 export function secondsLeft(by: number, at: number, most = Number.POSITIVE_INFINITY): number {
   return Math.min(most, Math.max(0, Math.ceil((by - at) / 1_000)));
 }
@@ -176,7 +176,7 @@ export function crashWaiting(context: ContainerContext): Waiting {
   return { reason: 'CrashLoopBackOff', message };
 }
 
-/** Takes in what the runtime shows; an end also sets how long the next start has to wait. */
+/** Applies an observation to the context. For an exit, also computes the restart delay. */
 export function taken(context: ContainerContext, { observation, at }: Seen): Partial<ContainerContext> {
   if (observation.state !== 'exited') return { current: observation };
   const { startedAt, finishedAt } = observation;

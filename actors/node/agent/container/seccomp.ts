@@ -1,12 +1,12 @@
-// Seccomp profiles of the node: JSON files in the folder `seccomp` of the agent's private directory. Looks before a
-// container is made whether its profile is there and can be read; the runtime reads it once more when it makes it.
+// Localhost seccomp profiles: JSON files in the `seccomp` folder of the agent's private directory. Checks that a
+// profile exists and is readable before the container is created. The runtime then reads the file itself.
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Files } from '../../ports/machine.ts';
 import { seccompPath } from '../pod/sandbox.ts';
 
-/** Throws, with the profile's name, when the container asks for a profile that cannot be used. */
+/** Throws an error that names the profile if the container's profile cannot be used. */
 export async function checkSeccompProfile(files: Files, pod: Pod, container: Container): Promise<void> {
   const profile = container.securityContext?.seccompProfile ?? pod.spec?.securityContext?.seccompProfile;
   if (profile?.type !== 'Localhost' || container.securityContext?.privileged) return;

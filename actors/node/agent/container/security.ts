@@ -1,5 +1,5 @@
-// Who a container runs as and what it may do, as the runtime is to be told: the container's own securityContext before
-// the pod's. Pure; what must not run so is thrown as a ConfigProblem.
+// Builds the runtime's security settings for a container. The container's securityContext overrides the pod's. Pure; a
+// violation of `runAsNonRoot` throws a `ConfigProblem`.
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { ContainerSecurity } from '../../ports/runtime.ts';
@@ -10,13 +10,13 @@ export class ConfigProblem extends Error {
   override readonly name = 'ConfigProblem';
 }
 
-/** The user that an image asks for. */
+/** The user that an image specifies. */
 export interface ImageUser {
   readonly uid?: number | undefined;
   readonly userName?: string | undefined;
 }
 
-/** What of /proc and /sys tells about the machine and not about the container. */
+/** Paths in /proc and /sys that expose information about the machine. */
 const MASKED_PATHS = [
   '/proc/acpi',
   '/proc/asound',
@@ -31,7 +31,7 @@ const MASKED_PATHS = [
   '/sys/devices/virtual/powercap',
   '/sys/firmware',
 ];
-/** What changes the machine when it is written. */
+/** Paths through which a write would reconfigure the machine. */
 const READONLY_PATHS = ['/proc/bus', '/proc/fs', '/proc/irq', '/proc/sys', '/proc/sysrq-trigger'];
 
 export function securityOf(
@@ -59,7 +59,7 @@ export function securityOf(
 
 type User = Pick<ContainerSecurity, 'runAsUser' | 'runAsUserName' | 'runAsGroup'>;
 
-/** A group alone is no user for a runtime: the image's is named beside it. */
+/** Runtimes reject a group without a user, so the image's user is added if only `runAsGroup` is set. */
 function userOf(pod: Pod, { securityContext: own }: Container, image: ImageUser | undefined): User {
   const shared = pod.spec?.securityContext;
   const runAsUser = own?.runAsUser ?? shared?.runAsUser;
@@ -69,12 +69,12 @@ function userOf(pod: Pod, { securityContext: own }: Container, image: ImageUser 
   return { runAsUser: image?.uid ?? 0, runAsGroup };
 }
 
-/** Runtimes take names without their prefix. */
+/** Runtimes expect capability names without the `CAP_` prefix. */
 function capability(name: string): string {
   return name.toUpperCase().replace(/^CAP_/, '');
 }
 
-/** True when the image has to be looked at before the container may be made. */
+/** Whether the image's user must be inspected before the container is created. */
 export function needsImageUser(pod: Pod, container: Container): boolean {
   const own = container.securityContext;
   const shared = pod.spec?.securityContext;
@@ -86,7 +86,7 @@ function mustNotBeRoot(pod: Pod, container: Container): boolean {
   return (container.securityContext?.runAsNonRoot ?? pod.spec?.securityContext?.runAsNonRoot) === true;
 }
 
-/** Throws a ConfigProblem when the container would run as root although it must not. */
+/** Throws a `ConfigProblem` if `runAsNonRoot` is set and the container would run as root. */
 export function checkNotRoot(pod: Pod, container: Container, image: ImageUser | undefined): void {
   if (!mustNotBeRoot(pod, container)) return;
   const user = container.securityContext?.runAsUser ?? pod.spec?.securityContext?.runAsUser;

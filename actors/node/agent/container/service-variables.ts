@@ -1,10 +1,10 @@
-// The variables by which a container finds Services without asking for names, as kubelet makes them: those of its own
-// namespace, and of the Service `kubernetes` always. They are those of the moment in which the container is made. Pure.
+// Builds the environment variables through which a container finds Services without DNS, as kubelet does. They cover
+// the Services in the pod's namespace and the `kubernetes` Service, at the time the container is created. Pure.
 import { hasAddress } from '../../../../schemas/service/defaults.ts';
 import type { Service } from '../../../../schemas/service/kind.ts';
 import type { ServiceView } from '../../ports/services.ts';
 
-/** What every container is told of. */
+/** The Service that every container gets variables for. */
 const ALWAYS = { namespace: 'default', name: 'kubernetes' };
 
 export function serviceVariables(
@@ -21,7 +21,7 @@ export function serviceVariables(
     if (service) services.set(service.metadata.name, service);
   }
   const variables = new Map<string, string>();
-  // In the order of their names, so that the same Services give the same variables.
+  // Sorted by name, so that the result is deterministic.
   for (const name of [...services.keys()].sort()) addService(variables, services.get(name)!);
   return variables;
 }
@@ -37,7 +37,7 @@ function addService(variables: Map<string, string>, { metadata, spec }: Service)
   for (const port of ports) {
     if (port.name) variables.set(`${name}_SERVICE_PORT_${wordOf(port.name)}`, String(port.port));
   }
-  // As the links of Docker had it.
+  // Variables compatible with Docker links.
   const host = address.includes(':') ? `[${address}]` : address;
   for (const [index, { port, protocol = 'TCP' }] of ports.entries()) {
     const scheme = protocol.toLowerCase();

@@ -1,5 +1,5 @@
-// What a container's machine can do: its actions, guards and delays. Effects are named here with empty bodies and
-// performed elsewhere; what is computed here is pure, and times come in events, so that back-off and grace are exact.
+// Actions, guards and delays of the container machine. Effects are declared here with empty bodies and performed in
+// effects.ts. Everything here is pure: events carry the time, which keeps back-off and grace periods exact.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { backOff } from '../../../../schemas/back-off.ts';
@@ -19,7 +19,7 @@ import {
   taken,
 } from './run.ts';
 
-/** What every run begins with. */
+/** The initial flags of each run. */
 export const FRESH = { isHooked: false, isStarted: false, isReady: false, isAdopted: false } as const;
 const ENDING = { endBy: undefined, graceSeconds: undefined, isUnwell: false, isOutdated: undefined } as const;
 const stopOf = (event: ContainerEvent) => eventOf(event, 'container.stop');
@@ -39,7 +39,7 @@ const effect = () => () => {};
 const killing = (message: string) =>
   ownEffect({ type: 'note', params: { type: 'Normal', reason: 'Killing', message } });
 
-/** Actions, guards and delays by name; the chart itself is in machine.ts. */
+/** The xstate setup. The statechart is in machine.ts. */
 export const containerSetup = setup({
   types: { context: {} as ContainerContext, events: {} as ContainerEvent, tags: {} as 'settled' },
   actions: {
@@ -51,7 +51,7 @@ export const containerSetup = setup({
     stopContainer: effect() as (arg: unknown, params: { id: string; graceSeconds: number }) => void,
     runPostStart: effect() as (arg: unknown, params: { id: string }) => void,
     runPreStop: effect() as (arg: unknown, params: { id: string; graceSeconds: number }) => void,
-    /** Asks its probes from now on, remembers its health, and says when it has started. */
+    /** Starts the probes, stores their results, and reports when the container has started. */
     watch: effect() as (arg: unknown, params: Watch) => void,
     unwatch: effect(),
     note: effect() as (arg: unknown, params: { type?: 'Normal'; reason: string; message: string }) => void,
@@ -93,7 +93,7 @@ export const containerSetup = setup({
     showStartFailure: assign(({ event }) => ({
       waiting: { reason: 'RunContainerError', message: eventOf(event, 'container.startFailed').message },
     })),
-    /** What could not even start says so for a moment first. */
+    /** A start failure stays in the status briefly before CrashLoopBackOff replaces it. */
     showCrashUnlessNew: assign((asked) =>
       containerGuards.isNoticed(asked) ? {} : { waiting: crashWaiting(asked.context) },
     ),
@@ -116,7 +116,7 @@ export const containerSetup = setup({
       const { by, at } = stopOf(event);
       return { isStopAsked: true, endBy: by, graceSeconds: secondsLeft(by, at) };
     }),
-    /** After its hook: what is left of the grace, and never too little to end by itself. */
+    /** After the preStop hook, the container gets the rest of its grace period, and at least the minimum. */
     keepLeft: assign(({ context: { endBy, graceSeconds }, event }) => {
       const { at } = eventOf(event, 'preStop.done');
       return { graceSeconds: Math.max(LEAST_GRACE_SECONDS, secondsLeft(endBy ?? at, at, graceSeconds)) };

@@ -1,4 +1,4 @@
-// What users see of a container: its machine's state as a v1 ContainerStatus, the way kubelet shows it. Pure.
+// Converts the container machine's state to a v1 ContainerStatus, as kubelet reports it. Pure.
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { ContainerState, ContainerStatus } from '../../../../schemas/pod/pod-status.ts';
 import { timestamp } from '../../../../schemas/time.ts';
@@ -7,7 +7,7 @@ import type { ContainerContext, Observation } from './run.ts';
 
 const RUNTIME_NAME = 'containerd';
 
-/** `placeholder`: why it waits while it has not been asked to start. */
+/** `placeholder` is the waiting reason of a container that has not been started yet. */
 export function containerStatusOf(
   container: Container,
   state: State<ContainerContext> | undefined,
@@ -34,7 +34,7 @@ export function containerStatusOf(
   };
 }
 
-/** One that was told to stop never counts as running again, also while its end is looked into. */
+/** A container that is being stopped never counts as running again, even while its exit is inspected. */
 export function isRunning({ value, context }: State<ContainerContext>): boolean {
   const { current, endBy } = context;
   if (current?.state !== 'running' || endBy !== undefined) return false;
@@ -57,7 +57,7 @@ function notStarted(container: Container, reason: string): ContainerStatus {
 function stateOf({ value, context }: State<ContainerContext>, placeholder: string): ContainerState {
   const { current, waiting } = context;
   if (value === 'terminated') return ended(current);
-  // As in Kubernetes, it does not run before its hook is done.
+  // As in Kubernetes, a container is not reported as running until its postStart hook has finished.
   if (value === 'postStarting')
     return { waiting: waiting ? { ...waiting } : { reason: 'ContainerCreating' } };
   if (current?.state === 'running') return { running: { startedAt: timestamp(current.startedAt) } };
@@ -66,7 +66,7 @@ function stateOf({ value, context }: State<ContainerContext>, placeholder: strin
   return { waiting: { reason: value === 'idle' ? placeholder : 'ContainerCreating' } };
 }
 
-/** One that was stopped before it ever ran is shown as Kubernetes shows what it cannot find. */
+/** A container that was stopped before it ran is reported as ContainerStatusUnknown, as in Kubernetes. */
 function ended(current: Observation | undefined): ContainerState {
   if (current?.state === 'exited') return { terminated: terminated(current) };
   const message = 'The container could not be located when the pod was terminated';

@@ -1,4 +1,5 @@
-// One container of a pod in memory: its machine in a cell, bound to the effects, and the ids of its earlier runs.
+// One container of a pod in memory: runs the container machine, performs its effects, and tracks the IDs of earlier
+// runs.
 import type { AnyEventObject } from 'xstate';
 import { isSidecar } from '../../../../schemas/pod/amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
@@ -28,20 +29,20 @@ type Own = Pick<ContainerScope, 'madeAs' | 'outdated' | 'watch' | 'unwatch' | 'h
   container: Container;
 };
 
-/** What a container is given by its pod; the rest of its scope is its own. */
+/** The part of the container's scope that the pod supplies. */
 export type UnitScope = Omit<ContainerScope, keyof Own>;
 
 export interface UnitOptions {
   readonly node: NodeScope;
   readonly spec: Container;
   readonly settings: ContainerSettings;
-  /** Runs in sandboxes that are gone. */
+  /** The number of runs in earlier sandboxes. */
   readonly restarts: number;
   readonly last: Observation | undefined;
   scope(): UnitScope;
-  /** What is known of the current run's health: at its start, and when it turns. */
+  /** Called with the current run's probe results when it starts and whenever they change. */
   onHealth(health: Health): void;
-  /** The runtime knows the container by this id from now on. */
+  /** Called when the runtime assigns the container a new ID. */
   onId(id: string): void;
   onChange(): void;
 }
@@ -95,7 +96,7 @@ export class ContainerUnit {
     });
   }
 
-  /** A new image restarts the container, or ends its back-off. */
+  /** A new image restarts the container or ends its back-off. */
   update(spec: Container): void {
     this.spec = spec;
     const { image = '' } = spec;
@@ -113,7 +114,7 @@ export class ContainerUnit {
     return this.cell.state;
   }
 
-  /** The id of the current run, when there is one. */
+  /** The ID of the current run, if any. */
   get id(): string | undefined {
     return this.state.context.current?.id;
   }
@@ -122,12 +123,12 @@ export class ContainerUnit {
     this.cell.send(event);
   }
 
-  /** Notes the id of a run, oldest first, so that the runs before the last one can be removed. */
+  /** Records the ID of a run, oldest first, so that older runs can be removed. */
   made(id: string): void {
     if (!this.runs.includes(id)) this.runs.push(id);
   }
 
-  /** Runs its preStop hook ahead of its end; the one that its end asks for is then this one. */
+  /** Starts the preStop hook early. The later stop waits for this execution instead of starting another. */
   prepareStop(graceSeconds: number): void {
     const { id } = this;
     if (id === undefined || !isRunning(this.state) || graceSeconds <= 0) return;
@@ -139,7 +140,7 @@ export class ContainerUnit {
     this.cell.stop();
   }
 
-  /** What became of a run says nothing of the run after it, however late it comes. */
+  /** Performs an effect, and drops its result if another run has started in the meantime. */
   private async perform(effect: Effect, scope: ContainerScope): Promise<AnyEventObject | undefined> {
     const event = await performContainer(effect, scope);
     const { id } = (effect.params ?? {}) as { readonly id?: string };
@@ -159,7 +160,7 @@ export class ContainerUnit {
     });
   }
 
-  /** A hook that is asked for again, since its state was entered again, is the one that runs already. */
+  /** Runs each hook once per run. If the machine re-enters the state, it gets the existing promise. */
   private hook(scope: ContainerScope, name: HookName, id: string, seconds: number) {
     const key = `${name}/${id}`;
     const known = this.hooks.get(key);
@@ -171,7 +172,7 @@ export class ContainerUnit {
   }
 }
 
-/** What a container's machine goes by. */
+/** Derives the container machine's settings from the pod spec. */
 export function settingsOf(node: NodeScope, pod: Pod, container: Container): ContainerSettings {
   const { metadata, spec } = pod;
   const { name, namespace = 'default', uid, annotations } = metadata;
@@ -202,7 +203,7 @@ function rulesOf({ restartPolicyRules = [] }: Container): RestartRule[] {
   }));
 }
 
-/** Kubernetes' back-off unless the pod's annotations say otherwise. */
+/** The Kubernetes crash back-off, unless the pod's annotations override it. */
 function backOffOf(annotations: Readonly<Record<string, string>> | undefined): {
   backOffBaseMs: number;
   backOffMostMs: number;

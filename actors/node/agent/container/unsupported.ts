@@ -1,5 +1,5 @@
-// What a pod may ask for and this agent cannot give yet. Such a pod must say so where users look, and never run
-// without what it asked for.
+// Detects pod fields that the agent does not support. Such a pod reports the field in its status and never runs without
+// the requested feature.
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
@@ -10,7 +10,7 @@ type Asked = readonly (readonly [field: string, asks: boolean])[];
 
 const filled = (value: object | undefined) => value !== undefined && Object.values(value).some(Boolean);
 
-/** The first field of the pod that cannot be honoured for this container, or undefined. */
+/** The first unsupported field that applies to this container, or undefined. */
 export function unsupportedField(pod: Pod, container: Container): string | undefined {
   for (const [field, asks] of [...ofPod(pod), ...ofContainer(pod, container)]) if (asks) return field;
   return undefined;

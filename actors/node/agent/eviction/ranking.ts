@@ -1,10 +1,10 @@
-// Whom a machine that is short of something lets go of first, as kubelet ranks its pods: who uses more than it asked
-// for, then who has the lower priority, then who uses the most beyond what it asked for. Pure.
+// Ranks pods for eviction as kubelet does: first by whether usage exceeds requests, then by lowest priority, then by
+// the largest usage above requests. Pure.
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import { isCritical } from '../../../../schemas/pod/qos.ts';
 import { quantityOf, type Shortage } from './thresholds.ts';
 
-/** What one container has of what is short. */
+/** One container's usage and request of the starved resource. */
 export interface ContainerShare {
   readonly name: string;
   readonly used: number;
@@ -19,7 +19,7 @@ export interface Share {
   readonly containers: readonly ContainerShare[];
 }
 
-/** Those who may be let go of, the first one first. A pod that the node itself needs is not among them. */
+/** Sorts pods in eviction order. Node-critical pods are excluded. */
 export function ranked(shares: readonly Share[]): Share[] {
   const over = ({ used, requested }: Share) => used - requested;
   return shares
@@ -33,7 +33,7 @@ export function ranked(shares: readonly Share[]): Share[] {
     );
 }
 
-/** kubelet's words to the pod that has to go. */
+/** kubelet's eviction message. */
 export function messageTo({ containers }: Share, { resource, threshold, available }: Shortage): string {
   const amount = (number: number) => quantityOf(resource, number);
   const greedy = containers

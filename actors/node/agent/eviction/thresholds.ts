@@ -1,9 +1,8 @@
-// When a machine has too little left of something, by kubelet's signals and default thresholds, and which condition of
-// the node says so. Pure.
+// Eviction thresholds with kubelet's signals and defaults, and the node condition for each signal. Pure.
 import { bytesOf, formatBytes, parseQuantity } from '../../../../schemas/quantity.ts';
 import type { Level, Levels, Signal } from '../../ports/machine.ts';
 
-/** Below it the signal is met: an amount, or a percentage of the capacity. */
+/** Met when the signal falls below an amount or a percentage of the capacity. */
 export interface Threshold {
   readonly signal: Signal;
   readonly amount?: number;
@@ -12,7 +11,7 @@ export interface Threshold {
 
 const MEBIBYTE = 2 ** 20;
 
-/** kubelet's evictionHard. Memory comes first: it is the quickest to be gone. */
+/** kubelet's evictionHard. Memory is listed first because it runs out fastest. */
 export const THRESHOLDS: readonly Threshold[] = [
   { signal: 'memory.available', amount: 100 * MEBIBYTE },
   { signal: 'nodefs.available', percent: 10 },
@@ -25,7 +24,7 @@ export type Pressure = 'MemoryPressure' | 'DiskPressure' | 'PIDPressure';
 
 interface SignalFacts {
   readonly pressure: Pressure;
-  /** What kubelet calls that which is short. */
+  /** kubelet's name for the starved resource. */
   readonly resource: string;
 }
 
@@ -61,20 +60,20 @@ function leastOf({ amount, percent = 0 }: Threshold, { capacity }: Pick<Level, '
   return amount ?? Math.floor((capacity * percent) / 100);
 }
 
-/** What of a capacity must not be promised, since pods would be evicted before they have it all. */
+/** The part of a capacity that is not allocatable, because using it would trigger eviction. */
 export function keptFree(signal: Signal, capacity: number, thresholds: readonly Threshold[]): number {
   const threshold = thresholds.find((one) => one.signal === signal);
   return threshold ? Math.min(capacity, leastOf(threshold, { capacity })) : 0;
 }
 
-/** `100Mi`, or a plain number for what is counted. */
+/** Formats bytes as a quantity such as `100Mi`, and counts as plain numbers. */
 export function quantityOf(resource: string, amount: number): string {
   return resource === 'inodes' || resource === 'pids' ? String(amount) : formatBytes(amount);
 }
 
 /**
- * Reads `memory.available<100Mi,nodefs.available<10%`. Signals that are not named keep kubelet's defaults. Throws a
- * sentence about what cannot be read.
+ * Parses `memory.available<100Mi,nodefs.available<10%`. Unlisted signals keep kubelet's defaults. Throws an Error that
+ * describes invalid input.
  */
 export function thresholdsOf(text: string): readonly Threshold[] {
   const given = text.split(',').map((part) => thresholdOf(part.trim()));

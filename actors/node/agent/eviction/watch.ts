@@ -1,6 +1,6 @@
-// Watches what is left of the machine: says which conditions of the node hold, and lets go of pods, one at a look,
-// while there is too little. For disks, dead containers and unused images go first. A condition holds on for a while
-// after the last shortage, so that pods do not come back to where they were driven from.
+// The eviction manager: monitors the machine's resources, reports the node's pressure conditions, and evicts one pod
+// per check while a threshold is met. Under disk pressure, dead containers and unused images are removed first. A
+// condition persists for a transition period, so that evicted pods are not scheduled straight back.
 import { podRequest, requestOf } from '../../../../schemas/pod/amounts.ts';
 import { containersOf } from '../../../../schemas/pod/containers.ts';
 import type { MachineLevels } from '../../ports/machine.ts';
@@ -22,14 +22,14 @@ export interface PressureOptions {
   readonly roster: Roster;
   readonly levels: MachineLevels;
   readonly thresholds: readonly Threshold[];
-  /** Removes unused images; true when that made room. */
+  /** Removes unused images. Returns true if any space was freed. */
   readonly makeRoom: () => Promise<boolean>;
   readonly onChange: (pressures: ReadonlySet<Pressure>) => void;
 }
 
 export class PressureWatch {
   private readonly options: PressureOptions;
-  /** Monotonic time of the last shortage. */
+  /** Monotonic time at which each condition's threshold was last met. */
   private readonly seenAt = new Map<Pressure, number>();
   private readonly told = new Set<Pressure>();
 
@@ -37,7 +37,7 @@ export class PressureWatch {
     this.options = options;
   }
 
-  /** Looks again and again until the agent stops. */
+  /** Checks periodically until the agent stops. */
   async run(): Promise<void> {
     const { clock, limits, signal, trace } = this.options.node;
     while (!signal.aborted) {
@@ -65,7 +65,7 @@ export class PressureWatch {
     if (left && !node.signal.aborted) await this.relieve(left);
   }
 
-  /** Removes the containers of terminated pods; true if there were any. */
+  /** Removes the containers of terminated pods. Returns true if there were any. */
   private async removeDeadContainers(): Promise<boolean> {
     const { roster, node } = this.options;
     const terminated = [...roster.workers()].filter(({ state }) => state.value === 'ended');
@@ -94,7 +94,7 @@ export class PressureWatch {
     return left;
   }
 
-  /** Usage that was measured before the disk filled up would rank the wrong pod first. */
+  /** Waits for fresh disk usage, because usage measured before the disk filled up would rank the wrong pod first. */
   private async awaitDiskUsage(): Promise<void> {
     const since = this.options.node.clock.now();
     await this.waitUntil(async () => {
@@ -160,7 +160,7 @@ export class PressureWatch {
     return pressure === 'PIDPressure' ? this.ofProcesses(workers) : this.ofDisk(workers);
   }
 
-  /** Nobody asks for process ids: who is less important goes first, then who has the most. */
+  /** Pods have no PID requests, so they are ranked by priority and then by process count. */
   private ofProcesses(workers: readonly PodWorker[]): Promise<Share[]> {
     const { node } = this.options;
     return Promise.all(
@@ -193,7 +193,7 @@ export class PressureWatch {
         const more = volumes.reduce((sum, { usedBytes }) => sum + usedBytes, 0);
         shares.push(shareOf(worker, 'ephemeral-storage', used, more));
       } catch (error) {
-        // One that cannot be measured must not keep the others here.
+        // A pod that cannot be measured must not block the eviction of others.
         this.options.node.trace.log('warn', 'failed to collect pod stats', {
           pod: worker.uid,
           error: String(error),

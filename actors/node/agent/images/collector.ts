@@ -1,5 +1,5 @@
-// Removes images that no container uses when the disk fills up, longest unused first, as kubelet does. Never one that a
-// container was made from or is about to be, that the runtime needs itself, or that is being pulled.
+// Image garbage collection: removes unused images when the disk fills up, least recently used first, as kubelet does.
+// Never removes an image that a container uses or is about to use, that is pinned, or that is being pulled.
 
 import { parseImageName } from '../../../../schemas/pod/image-name.ts';
 import type { DiskSpace, DiskUsage } from '../../ports/machine.ts';
@@ -27,7 +27,7 @@ export class ImageCollector {
     this.options = options;
   }
 
-  /** Looks again and again until the agent stops. */
+  /** Collects periodically until the agent stops. */
   async run(): Promise<void> {
     const { clock, signal, limits, trace } = this.options.node;
     await this.oneAtATime(() => this.look()).catch((error: unknown) =>
@@ -43,7 +43,10 @@ export class ImageCollector {
     }
   }
 
-  /** The disk is full: above the threshold as usual, below it all that is unused. True when room was made. */
+  /**
+   * Frees space on a full disk. Above the high threshold, frees down to the low one; otherwise removes all unused
+   * images. Returns true if any space was freed.
+   */
   async makeRoom(): Promise<boolean> {
     const { highPercent, lowPercent } = this.options.thresholds;
     if (highPercent === 100) return false;
@@ -86,7 +89,7 @@ export class ImageCollector {
     throw new Error(message);
   }
 
-  /** Removes until so many bytes are freed; returns how many were. */
+  /** Removes images until `wantedBytes` are freed. Returns the bytes freed. */
   private async free(wantedBytes: number): Promise<number> {
     const { node, uses } = this.options;
     const unused = await this.look();
@@ -111,7 +114,7 @@ export class ImageCollector {
     return freed;
   }
 
-  /** What is on the machine that no container was made from. */
+  /** Updates the usage records and returns the images that are neither in use nor pinned. */
   private async look(): Promise<Image[]> {
     const { node, uses } = this.options;
     const [images, containers] = await Promise.all([
@@ -135,7 +138,7 @@ export class ImageCollector {
     this.hasFailed = false;
   }
 
-  /** The first time may be a moment's trouble. */
+  /** Records an Event only from the second consecutive failure, because the first may be transient. */
   private failed(error: unknown): void {
     const { node } = this.options;
     if (node.signal.aborted) return;
@@ -157,7 +160,7 @@ export class ImageCollector {
   }
 }
 
-/** As runtimes list it. */
+/** The fully qualified name, as runtimes list it. */
 function fullName(image: string): string {
   const name = parseImageName(image);
   if ('problem' in name) return image;

@@ -1,21 +1,20 @@
-// Credentials for registries as docker writes them into its configuration, and which of them fit an image: by host,
-// with `*` in its parts, and by the beginning of the path, as kubelet matches. Pure. No text of a credential may get
-// into a message of an error.
+// Parses registry credentials from a Docker config, and matches them to an image as kubelet does: by host, with `*`
+// wildcards, and by path prefix. Pure. Error messages must never contain a credential.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { RegistryAuth } from '../../ports/runtime.ts';
 
 export interface RegistryCredential {
-  /** Host, with port and path where given: `*.example.io/team`. */
+  /** The host, with optional port and path: `*.example.io/team`. */
   readonly where: string;
   readonly auth: RegistryAuth;
 }
 
-/** Docker's own registry goes by several names; its credentials stand under this one. */
+/** Docker Hub has several names. Its credentials are stored under this one. */
 const DOCKER_HUB = 'index.docker.io';
 
 /**
- * Reads the object of `.dockercfg`, or the `auths` of `.dockerconfigjson`, from its JSON text.
- * Errors: BAD_REQUEST, which tells the entry but not what it holds.
+ * Parses the JSON text of `.dockercfg`, or the `auths` of `.dockerconfigjson`. Errors: BAD_REQUEST, which names the
+ * entry but not its content.
  */
 export function readDockerConfig(text: string, form: 'dockercfg' | 'dockerconfigjson'): RegistryCredential[] {
   const whole = objectOf(jsonOf(text), 'the docker config');
@@ -26,7 +25,7 @@ export function readDockerConfig(text: string, form: 'dockercfg' | 'dockerconfig
   });
 }
 
-/** All credentials that fit, the most specific place first; those for Docker's hub fit when nothing else does. */
+/** All matching credentials, most specific first. Docker Hub's are the fallback for `docker.io` images. */
 export function credentialsFor(
   repository: string,
   credentials: readonly RegistryCredential[],
@@ -41,7 +40,7 @@ function jsonOf(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    // The parser's own words would quote the text.
+    // The parser's error message would quote the text.
     throw new TroupeError('BAD_REQUEST', 'the docker config is not JSON');
   }
 }
@@ -53,7 +52,7 @@ function objectOf(value: unknown, what: string): Record<string, unknown> {
   throw new TroupeError('BAD_REQUEST', `${what}: must be an object`);
 }
 
-/** `https://index.docker.io/v1/` → `index.docker.io`; undefined for what is no address. */
+/** `https://index.docker.io/v1/` → `index.docker.io`. Returns undefined for an invalid location. */
 function placeOf(location: string): string | undefined {
   const [, host, path = ''] = /^(?:https?:\/\/)?([^/?#\s]+)(\/[^?#]*)?/.exec(location) ?? [];
   if (host === undefined) return undefined;
@@ -89,7 +88,7 @@ function split(text: string): { labels: string[]; port: string; path: string } {
   return { labels: name.split('.'), port, path: slash < 0 ? '' : text.slice(slash) };
 }
 
-/** `*` stands for anything within one part of a host's name, `?` for one character. */
+/** `*` matches any text within one label of a host name, and `?` matches one character. */
 function glob(label: string): RegExp {
   const escaped = label.replace(/[.+^${}()|[\]\\]/g, '\\$&');
   return new RegExp(`^${escaped.replaceAll('*', '[^.]*').replaceAll('?', '[^.]')}$`);

@@ -1,5 +1,5 @@
-// Gets a container's image here, by its pull policy, and says in kubelet's words how that went. Decides nothing about
-// trying again.
+// Ensures that a container's image is present according to its pull policy, and records kubelet's Events. The container
+// machine decides about retries.
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { type ImageName, parseImageName } from '../../../../schemas/pod/image-name.ts';
 import { type Image, runtimeErrorKind } from '../../ports/runtime.ts';
@@ -8,7 +8,10 @@ import type { ContainerEvent } from '../container/run.ts';
 import { PullReport } from './progress.ts';
 import { pullCredentials } from './pull-secrets.ts';
 
-/** Always for a tag of `latest` or none, else IfNotPresent; a digest without a tag is always the same image. */
+/**
+ * Defaults to Always if the tag is `latest` or missing, and otherwise to IfNotPresent. A digest without a tag is
+ * immutable, so it gets IfNotPresent.
+ */
 export function pullPolicyOf(name: ImageName, policy: string | undefined): string {
   if (policy) return policy;
   const tag = name.tag ?? (name.digest === undefined ? 'latest' : '');
@@ -35,7 +38,7 @@ export async function ensureImage(scope: ContainerScope): Promise<ContainerEvent
   return pull(scope, image, name);
 }
 
-/** Undefined when it is not here. */
+/** Returns undefined if the image is not present. */
 export function imageOf(scope: ContainerScope): Promise<Image | undefined> {
   return scope.node.runtime.call((runtime) => runtime.imageStatus(scope.container.image ?? ''));
 }
@@ -97,7 +100,7 @@ function neverPulled(scope: ContainerScope, image: string): ContainerEvent {
 function notPulled(scope: ContainerScope, image: string, error: unknown): ContainerEvent {
   const text = asTroupeError(error).message;
   scope.note('Warning', 'Failed', `Failed to pull image "${image}": ${text}`);
-  // CRI's word for it stands at the beginning of the text.
+  // CRI puts the error reason at the start of the message.
   const [, why] = /^RegistryUnavailable(.*)$/s.exec(text) ?? [];
   if (why !== undefined) {
     const message = `image pull failed for ${image} because the registry is unavailable${why}`;
@@ -107,7 +110,7 @@ function notPulled(scope: ContainerScope, image: string, error: unknown): Contai
   return failed(scope, 'ErrImagePull', unsaid ? `no space left on device: ${text}` : text);
 }
 
-/** A duration of whole milliseconds as Go prints it: `0s`, `796ms`, `1.594s`, `1m2.5s`. */
+/** Formats whole milliseconds as Go does: `0s`, `796ms`, `1.594s`, `1m2.5s`. */
 export function goDuration(ms: number): string {
   const whole = Math.floor(ms);
   if (whole === 0) return '0s';

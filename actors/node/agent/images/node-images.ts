@@ -1,5 +1,4 @@
-// All that one node does about images: pulls them, remembers their use, removes them when the disk fills up,
-// says which there are.
+// A node's image manager: pulls images, tracks their use, garbage-collects them and reports them.
 import type { DiskUsage } from '../../ports/machine.ts';
 import type { Images, NodeScope } from '../scope.ts';
 import { ImageCollector } from './collector.ts';
@@ -14,7 +13,7 @@ export class NodeImages implements Images {
   private readonly collector: ImageCollector | undefined;
   private readonly report: ImageReport;
 
-  /** Without a disk to ask nothing is ever removed. `tell`: takes which images there are, whenever that has changed. */
+  /** Without `disk`, images are never removed. `tell` is called with the node's images whenever they change. */
   constructor(
     node: Omit<NodeScope, 'images'>,
     disk: DiskUsage | undefined,
@@ -32,13 +31,13 @@ export class NodeImages implements Images {
       disk && new ImageCollector({ node, disk, thresholds, uses: this.uses, pulling, onRemoved });
   }
 
-  /** Collects and tells from now on, until the agent stops. */
+  /** Starts garbage collection and reporting, which run until the agent stops. */
   start(): void {
     void this.collector?.run();
     void this.report.run();
   }
 
-  /** Removes what is unused; true when that made room. */
+  /** Removes unused images. Returns true if any space was freed. */
   makeRoom(): Promise<boolean> {
     return this.collector?.makeRoom() ?? Promise.resolve(false);
   }

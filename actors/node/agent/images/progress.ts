@@ -1,5 +1,5 @@
-// Tells the world how far a pull has come, as facts of the pod that waits for it: the first and the last always, those
-// between at most one a second. News only: nobody decides anything by it.
+// Publishes the progress of an image pull as facts of the waiting pod: always the first and the last, and at most one
+// per second in between. The facts are informational; no controller depends on them.
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { PullProgress } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
@@ -12,7 +12,7 @@ export class PullReport {
   private told: PullProgress = { bytes: 0 };
   private toldAt: number;
 
-  /** Tells at once that the pull begins. */
+  /** Publishes the first fact immediately. */
   constructor(node: NodeScope, pod: Pod, image: string) {
     this.node = node;
     this.pod = pod;
@@ -23,7 +23,7 @@ export class PullReport {
 
   progress(newest: PullProgress): void {
     const now = this.node.clock.monotonic();
-    // What is counted anew, by a second attempt, must not look like going back.
+    // A second attempt counts from zero, but the reported progress must not decrease.
     if (newest.bytes < this.newest.bytes) return;
     this.newest = newest;
     const isNews = newest.bytes > this.told.bytes || newest.totalBytes !== this.told.totalBytes;

@@ -1,5 +1,5 @@
-// Reads the secrets that a pod names for pulling, each time a pull needs them, so that a changed password counts at
-// once. A secret that is missing or cannot be read now is told as an Event; the pull goes on without it.
+// Reads a pod's imagePullSecrets for each pull, so that a changed password takes effect immediately. A missing or
+// unreadable Secret causes an Event, and the pull continues without it.
 
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
@@ -13,7 +13,7 @@ const FORMS = {
   'kubernetes.io/dockercfg': { key: '.dockercfg', form: 'dockercfg' },
 } as const;
 
-/** The credentials that fit the repository, in the order to try. Errors: BAD_REQUEST for a secret that is malformed. */
+/** The credentials that match the repository, in the order to try. Errors: BAD_REQUEST for a malformed Secret. */
 export async function pullCredentials(
   node: NodeScope,
   pod: Pod,
@@ -41,7 +41,7 @@ async function read(node: NodeScope, namespace: string, name: string): Promise<K
   }
 }
 
-/** A secret of another type, or without its key, holds no credentials. */
+/** A Secret of another type, or without the expected key, has no credentials. */
 function credentialsOf(secret: KubeObject): RegistryCredential[] {
   const known = FORMS[secret.type as keyof typeof FORMS];
   const encoded = known && (secret.data as Record<string, unknown> | undefined)?.[known.key];

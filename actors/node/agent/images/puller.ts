@@ -1,6 +1,6 @@
-// Pulls images for all pods of a node: what several containers want at once, with the same credentials, is pulled once;
-// so many pulls are under way at a time and the others wait in order; a disk found full is cleared and the pull tried
-// once more. It never keeps a credential longer than the pull that needs it.
+// Pulls images for all pods of a node. Concurrent requests with the same image and credentials share one pull. The
+// number of parallel pulls is limited, and the rest wait in a queue. If the disk is full, space is reclaimed and the
+// pull is retried once. Credentials are only held for the duration of a pull.
 
 import type { Clock } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -10,7 +10,7 @@ import type { RuntimeLink } from '../runtime/runtime-link.ts';
 
 export interface PullOrder {
   readonly image: string;
-  /** Tried one after the other; none: without. */
+  /** Tried in order. If empty, the pull is anonymous. */
   readonly credentials: readonly RegistryAuth[];
   readonly onProgress: (progress: PullProgress) => void;
 }
@@ -18,7 +18,7 @@ export interface PullOrder {
 export interface Pulled {
   readonly imageRef: string;
   readonly sizeBytes: number;
-  /** How long the runtime took, and how long this order took with its waiting. */
+  /** The duration of the pull itself, and of this request including its time in the queue. */
   readonly pullMs: number;
   readonly waitedMs: number;
 }
@@ -27,7 +27,7 @@ export interface PullerOptions {
   readonly runtime: RuntimeLink;
   readonly clock: Clock;
   readonly limits: Pick<AgentLimits, 'pullsAtOnce' | 'pullsWaiting'>;
-  /** The disk is full; resolves to true when something was removed from it. */
+  /** Called when the disk is full. Resolves to true if space was freed. */
   readonly onDiskFull: () => Promise<boolean>;
 }
 
@@ -47,12 +47,12 @@ export class ImagePuller {
     this.options = options;
   }
 
-  /** Names of the images that are being pulled, or wait for it. */
+  /** Names of the images that are being pulled or are queued. */
   get pulling(): string[] {
     return [...this.pulls.values()].map(({ image }) => image);
   }
 
-  /** Errors: those of the runtime; TOO_MANY_REQUESTS when too many wait. */
+  /** Errors: the runtime's errors; TOO_MANY_REQUESTS if the queue is full. */
   async pull(order: PullOrder): Promise<Pulled> {
     const since = this.options.clock.monotonic();
     const key = JSON.stringify([order.image, order.credentials]);
@@ -90,7 +90,7 @@ export class ImagePuller {
     return pull;
   }
 
-  /** Resolves when one more pull may begin. */
+  /** Resolves when another pull may start. */
   private async turn(): Promise<void> {
     if (this.underWay < this.options.limits.pullsAtOnce) {
       this.underWay += 1;
@@ -99,7 +99,7 @@ export class ImagePuller {
     await new Promise<void>((resolve) => this.waiting.push(resolve));
   }
 
-  /** The place of a pull that has ended goes to the one that waits longest. */
+  /** Passes a finished pull's slot to the oldest queued pull. */
   private next(): void {
     const first = this.waiting.shift();
     if (first) first();
@@ -135,7 +135,7 @@ export class ImagePuller {
       } catch (error) {
         if (runtimeErrorKind(error) === undefined) throw error;
         failures.push(error as TroupeError);
-        // The other credentials would find no more room.
+        // Other credentials would not help with a full disk.
         if (runtimeErrorKind(error) === 'diskFull') break;
       }
     }
@@ -143,7 +143,7 @@ export class ImagePuller {
   }
 }
 
-/** One error for all credentials that failed, each text once. */
+/** Combines the errors of all credentials into one, without duplicate messages. */
 function together(failures: readonly TroupeError[]): TroupeError {
   const texts = [...new Set(failures.map(({ message }) => message))];
   const last = failures.at(-1)!;

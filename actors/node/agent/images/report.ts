@@ -1,5 +1,5 @@
-// Says which images this machine has, for placement and for people: looks when the agent starts, soon after an image
-// was pulled or removed, and now and then, since others may do so, too. Tells only what has changed; removes nothing.
+// Reports the node's images for scheduling and for users. Lists them at startup, shortly after a pull or removal, and
+// periodically, because other programs can change them too. Only changes are reported.
 import type { NodeStatus } from '../../../../schemas/node.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
 import type { Image } from '../../ports/runtime.ts';
@@ -7,11 +7,14 @@ import type { NodeScope } from '../scope.ts';
 
 export type ReportedImages = NonNullable<NodeStatus['images']>;
 
-/** kubelet's nodeStatusMaxImages, and the most names it tells of one. */
+/** kubelet's nodeStatusMaxImages, and its maximum number of names per image. */
 const MOST_IMAGES = 50;
 const MOST_NAMES = 5;
 
-/** The largest, with the names that lead to them: by digest, then by tag. One without a name is nobody's to ask for. */
+/**
+ * The largest images with their names, digests before tags. Unnamed images are omitted, since no pod can reference
+ * them.
+ */
 export function imagesReported(images: readonly Image[]): ReportedImages {
   return images
     .map(({ digests, tags, sizeBytes }) => ({ names: [...digests, ...tags].slice(0, MOST_NAMES), sizeBytes }))
@@ -24,7 +27,7 @@ export class ImageReport {
   private readonly node: Omit<NodeScope, 'images'>;
   private readonly tell: (images: ReportedImages) => void;
   private told: ReportedImages = [];
-  /** Ends the pause before the next look. */
+  /** Aborts the wait before the next refresh. */
   private wake: AbortController | undefined;
   private isDue = false;
 
@@ -33,7 +36,7 @@ export class ImageReport {
     this.tell = tell;
   }
 
-  /** Looks again and again until the agent stops. */
+  /** Refreshes periodically until the agent stops. */
   async run(): Promise<void> {
     const { clock, signal, limits, trace } = this.node;
     while (!signal.aborted) {
@@ -42,12 +45,12 @@ export class ImageReport {
         trace.log('debug', 'failed to list images', { error: String(error) }),
       );
       await this.pause(limits.imagesReportMs);
-      // What comes and goes together is told together.
+      // Batches changes that happen close together.
       if (!signal.aborted) await clock.sleep(limits.imagesSettleMs, signal);
     }
   }
 
-  /** An image has come or gone. */
+  /** Schedules a refresh after an image was pulled or removed. */
   soon(): void {
     this.isDue = true;
     this.wake?.abort();

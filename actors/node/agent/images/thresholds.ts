@@ -1,4 +1,4 @@
-// How full a disk may get before unused images go, and which of them go first. Pure.
+// Disk usage thresholds and removal order for image garbage collection. Pure.
 
 import type { DiskSpace } from '../../ports/machine.ts';
 import type { Image } from '../../ports/runtime.ts';
@@ -6,16 +6,16 @@ import type { ImageUse } from './uses.ts';
 
 /** Percent of the disk in use. */
 export interface ImageThresholds {
-  /** From here on unused images are removed. 100: never. */
+  /** Unused images are removed at or above this usage. 100 disables removal. */
   readonly highPercent: number;
-  /** Down to here. */
+  /** Removal stops at this usage. */
   readonly lowPercent: number;
 }
 
-/** Those of kubelet. */
+/** kubelet's defaults. */
 export const IMAGE_THRESHOLDS: ImageThresholds = { highPercent: 85, lowPercent: 80 };
 
-/** What is wrong with them, in kubelet's words; undefined: nothing. */
+/** Returns kubelet's validation message, or undefined if the thresholds are valid. */
 export function thresholdProblem({ highPercent, lowPercent }: ImageThresholds): string | undefined {
   const isPercent = (value: number) => Number.isInteger(value) && value >= 0 && value <= 100;
   if (!isPercent(highPercent)) return `invalid HighThresholdPercent ${highPercent}, must be in range [0-100]`;
@@ -28,7 +28,7 @@ export function usedPercent({ capacityBytes, availableBytes }: DiskSpace): numbe
   return 100 - Math.floor((availableBytes * 100) / capacityBytes);
 }
 
-/** Bytes to free until the lower threshold is reached. */
+/** Bytes to free to reach the low threshold. */
 export function bytesAbove({ capacityBytes, availableBytes }: DiskSpace, lowPercent: number): number {
   return Math.floor((capacityBytes * (100 - lowPercent)) / 100) - availableBytes;
 }
@@ -38,7 +38,7 @@ export interface Candidate {
   readonly use: ImageUse;
 }
 
-/** Longest unused first; of those never used, longest here first. */
+/** Least recently used first. Images that were never used are sorted oldest first. */
 export function byUse(left: Candidate, right: Candidate): number {
   return left.use.usedAt - right.use.usedAt || left.use.seenAt - right.use.seenAt;
 }

@@ -1,5 +1,5 @@
-// When each image of this machine was first seen and last used, kept in a private file so that an agent that comes
-// anew knows what was not used for longest. Decides nothing about removing.
+// Tracks when each image was first seen and last used. The times are stored in a private file, so that the garbage
+// collection order survives an agent restart.
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { Files } from '../../ports/machine.ts';
 import type { Image } from '../../ports/runtime.ts';
@@ -7,11 +7,11 @@ import type { Image } from '../../ports/runtime.ts';
 /** Epoch milliseconds. */
 export interface ImageUse {
   readonly seenAt: number;
-  /** 0: never since it is known. */
+  /** 0 if the image has not been used since it was first seen. */
   readonly usedAt: number;
 }
 
-/** What was handed out so long ago is written down by then. */
+/** Older entries of `handed` are dropped, because the file includes them by then. */
 const FORGOTTEN_MS = 3_600_000;
 const FILE = 'images.json';
 
@@ -19,7 +19,7 @@ export class ImageUses {
   private readonly files: Files;
   private readonly clock: Clock;
   private uses: Map<string, ImageUse> | undefined;
-  /** When a container was about to be made from an image last, by the reference it was given. */
+  /** When each image reference was last resolved for a new container. */
   private readonly handed = new Map<string, number>();
   private written = '';
 
@@ -28,7 +28,7 @@ export class ImageUses {
     this.clock = clock;
   }
 
-  /** A container is about to be made from it. */
+  /** Records that a container is about to be created from the image. */
   handedOut(imageRef: string): void {
     this.handed.set(imageRef, this.clock.now());
   }
@@ -41,11 +41,11 @@ export class ImageUses {
     return this.uses?.get(image.id) ?? { seenAt: this.clock.now(), usedAt: 0 };
   }
 
-  /** Takes in what is on the machine now; images that are gone are forgotten. */
+  /** Updates the records from the current image list, and drops those of removed images. */
   async look(images: readonly Image[], isUsed: (image: Image) => boolean): Promise<void> {
     const known = this.uses ?? (await this.read());
     const now = this.clock.now();
-    // What was here before anybody looked is not new.
+    // Images that were present before the first scan count as old.
     const firstSeenAt = known === undefined ? 0 : now;
     const uses = new Map<string, ImageUse>();
     for (const image of images) {
@@ -58,7 +58,7 @@ export class ImageUses {
     await this.write();
   }
 
-  /** 0: never. */
+  /** Returns 0 if the image was never requested. */
   private handedAt({ id, tags, digests }: Image): number {
     return Math.max(0, ...[id, ...tags, ...digests].map((name) => this.handed.get(name) ?? 0));
   }

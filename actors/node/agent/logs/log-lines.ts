@@ -1,11 +1,11 @@
-// Container logs as the runtime writes them: `<RFC 3339 time> stdout|stderr F|P text`. A line tagged P goes on in the
-// next one. Works on bytes, since text may be cut anywhere; holds no more than one unfinished line.
+// Parses container logs in the CRI format: `<RFC 3339 time> stdout|stderr F|P text`. A line tagged P continues in the
+// next one. Works on bytes, because a chunk can end anywhere, and buffers at most one incomplete line.
 
 export interface LogLine {
   readonly time: string;
-  /** Without the end of the line. */
+  /** Excludes the newline. */
   readonly content: Uint8Array;
-  /** The text goes on in the next line. */
+  /** The text continues in the next line. */
   readonly isPartial: boolean;
 }
 
@@ -16,7 +16,7 @@ const PARTIAL = 80;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Splits bytes that come in pieces; what is no line of the format is left out. */
+/** Splits chunks of bytes into lines. Malformed lines are skipped. */
 export class LogLines {
   private rest: Uint8Array = new Uint8Array(0);
 
@@ -39,7 +39,7 @@ function lineOf(bytes: Uint8Array): LogLine | undefined {
   const afterStream = bytes.indexOf(SPACE, afterTime + 1);
   const tag = bytes[afterStream + 1];
   if (afterTime <= 0 || afterStream < 0 || (tag !== FULL && tag !== PARTIAL)) return undefined;
-  // Several tags are joined by colons; the first one says whether the line is whole.
+  // Tags are separated by colons. The first one marks the line as full or partial.
   const afterTags = bytes.indexOf(SPACE, afterStream + 1);
   const content = afterTags < 0 ? new Uint8Array(0) : bytes.subarray(afterTags + 1);
   return { time: decoder.decode(bytes.subarray(0, afterTime)), content, isPartial: tag === PARTIAL };
@@ -47,12 +47,12 @@ function lineOf(bytes: Uint8Array): LogLine | undefined {
 
 export interface LogFormat {
   readonly timestamps: boolean;
-  /** Epoch milliseconds; older lines are left out. */
+  /** Epoch milliseconds. Older lines are skipped. */
   readonly sinceMs?: number;
   readonly limitBytes?: number;
 }
 
-/** Turns lines into what the user sees, and knows when enough has been shown. */
+/** Formats log lines for the client, and stops at `limitBytes`. */
 export class LogView {
   private readonly format: LogFormat;
   private readonly lines = new LogLines();
@@ -73,7 +73,7 @@ export class LogView {
   show(piece: Uint8Array): Uint8Array {
     const shown: Uint8Array[] = [];
     for (const line of this.lines.take(piece)) {
-      // Times in a log only grow, so that one look per line suffices until the first that is young enough.
+      // Timestamps in a log only increase, so they are only parsed until the first line that is recent enough.
       if (!this.isWithin && !(Date.parse(line.time) >= this.format.sinceMs!)) continue;
       this.isWithin = true;
       if (this.format.timestamps && !this.isInLine) shown.push(encoder.encode(`${line.time} `));
@@ -102,11 +102,11 @@ export function joined(pieces: readonly Uint8Array[]): Uint8Array {
 
 export interface TailStart {
   readonly offset: number;
-  /** As many as there are from there to the end: fewer than asked for when the file holds no more. */
+  /** Lines from `offset` to the end. Fewer than requested if the file is shorter. */
   readonly lines: number;
 }
 
-/** Where the last `count` lines begin, reading backwards with `read`. */
+/** Finds where the last `count` lines begin, reading backwards with `read`. */
 export async function tailStart(
   sizeBytes: number,
   count: number,

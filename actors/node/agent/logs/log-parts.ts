@@ -1,12 +1,12 @@
-// The files of one run's log. The runtime writes to the newest, `0.log`; those before it are `0.log.1`, `0.log.2` and
-// so on, numbered in the order in which they were filled, so that a number always means the same lines. A part keeps
-// its number when it is put aside: the newest has the number after the largest. Reads only.
+// Lists the files of one run's log. The runtime writes to `0.log`. Rotated files are `0.log.1`, `0.log.2` and so on,
+// oldest first, so a number always refers to the same lines. The current file has the next free number and keeps it
+// when it is rotated.
 import type { Files } from '../../ports/machine.ts';
 
 export interface LogParts {
-  /** Numbers of the parts that are there, oldest first. */
+  /** Numbers of the existing parts, oldest first. */
   readonly numbers: readonly number[];
-  /** That of the file the runtime writes to, whether it is there or not. */
+  /** The number of the file that the runtime writes to, whether or not it exists. */
   readonly newest: number;
   readonly hasNewest: boolean;
 }
@@ -25,12 +25,12 @@ export async function logPartsOf(files: Files, path: string): Promise<LogParts> 
   return { numbers: hasNewest ? [...aside, newest] : aside, newest, hasNewest };
 }
 
-/** The file of a part. */
+/** The file path of a part. */
 export function partPath(path: string, { newest }: LogParts, number: number): string {
   return number === newest ? path : `${path}.${number}`;
 }
 
-/** The run whose log, or a part of it, a file in a container's folder is. */
+/** The attempt number in a log file's name, or undefined for other files. */
 export function runOfLog(name: string): number | undefined {
   const found = /^(\d+)\.log(\.\d+)?$/.exec(name);
   return found ? Number(found[1]) : undefined;

@@ -1,5 +1,6 @@
-// Reads one run's log through all its files, oldest first, and goes on when they are rotated: each line once, in order.
-// It remembers the part and the place in it; what a part is called may change while it is read, and is looked up anew.
+// Reads one run's log across all its files, oldest first, and follows rotations so that each line is sent once and in
+// order. The position is a part number and an offset. A part's file name can change during a read, and is then looked
+// up again.
 
 import type { Files } from '../../ports/machine.ts';
 import type { AgentLimits } from '../limits.ts';
@@ -9,7 +10,7 @@ import { type LogParts, logPartsOf, partPath } from './log-parts.ts';
 import type { LogNames } from './log-rotation.ts';
 import type { LogSource } from './log-source.ts';
 
-/** Resolves when the reader has room for more. */
+/** `send` resolves when the client can accept more data. */
 export interface Sender {
   send(bytes: Uint8Array): Promise<void>;
 }
@@ -38,7 +39,7 @@ export class LogReader {
     this.view = new LogView(options.format);
   }
 
-  /** Skips all but the last lines. */
+  /** Seeks to the last `tailLines` lines. */
   async begin(tailLines: number | undefined): Promise<void> {
     if (tailLines === undefined) return;
     for (;;) {
@@ -52,7 +53,7 @@ export class LogReader {
     }
   }
 
-  /** Sends what there is. */
+  /** Sends the log up to its current end. */
   async read(signal: AbortSignal): Promise<void> {
     const { names, source, sender } = this.options;
     while (!signal.aborted && !this.view.isFull) {
@@ -65,7 +66,7 @@ export class LogReader {
       if (this.next() === undefined) await this.lookUp();
       if (this.next() === undefined) return;
       await names.settled(source.path);
-      // What was written to this part while it was put aside comes before the next one.
+      // Lines written to this part during its rotation come before the next part.
       const rest = await this.piece();
       if (rest.length > 0) {
         this.offset += rest.length;
@@ -77,7 +78,7 @@ export class LogReader {
     }
   }
 
-  /** Sends what there is and what comes, until the container has exited. */
+  /** Sends the log and follows it until the container exits. */
   async follow(worker: PodWorker, signal: AbortSignal): Promise<void> {
     const { files, source } = this.options;
     const watching = new AbortController();
@@ -112,7 +113,7 @@ export class LogReader {
     this.part ||= this.parts.numbers[0] ?? this.parts.newest;
   }
 
-  /** What comes next in this part; of the file that bore its name from beginning to end of the reading. */
+  /** Reads the next chunk of the current part. Retries if a rotation renamed files during the read. */
   private async piece(): Promise<Uint8Array> {
     const { files, limits, source } = this.options;
     for (;;) {

@@ -1,6 +1,6 @@
-// Keeps logs small: one that has grown large is put aside under a number, the runtime opens a new one, and the oldest
-// are removed. What was begun before a crash is finished at the next look: a log that is missing although its container
-// runs was put aside and not opened anew. It tells readers when files change their names, and never touches a line.
+// Container log rotation: renames a large log to a numbered file, has the runtime reopen the log, and removes the
+// oldest files. A rotation that a crash interrupted is completed at the next check, which finds a running container
+// without a current log file. Readers are notified of renames. Log content is never modified.
 
 import { runtimeErrorKind } from '../../ports/runtime.ts';
 import { logPathOf } from '../container/config.ts';
@@ -11,11 +11,11 @@ import type { PodWorker } from '../pod/worker.ts';
 import type { NodeScope } from '../scope.ts';
 import { logPartsOf, partPath, runOfLog } from './log-parts.ts';
 
-/** What a reader of a log has to know of its rotation. */
+/** The rotation state that a log reader needs. */
 export interface LogNames {
-  /** Changes whenever the log's files change their names; compare it before and after reading. */
+  /** Changes whenever the log's files are renamed. Compare it before and after a read. */
   generation(path: string): number;
-  /** Resolves when the runtime writes to the file put aside last no more. */
+  /** Resolves when the runtime has stopped writing to the most recently rotated file. */
   settled(path: string): Promise<void>;
 }
 
@@ -31,7 +31,7 @@ export class LogRotations implements LogNames {
     await this.settling.get(path);
   }
 
-  /** Puts the log aside by `rename`; `reopen` then has the runtime begin a new one. */
+  /** Rotates a log: `rename` moves the file, and `reopen` has the runtime start a new one. */
   async rotate(path: string, rename: () => Promise<void>, reopen: () => Promise<void>): Promise<void> {
     this.changed(path);
     try {
@@ -53,7 +53,7 @@ export class LogRotations implements LogNames {
     this.generations.delete(path);
   }
 
-  /** Drops what is known of logs in other folders than these pods'. */
+  /** Drops the state of logs outside these pod folders. */
   keepBelow(folders: ReadonlySet<string>): void {
     for (const path of this.generations.keys()) {
       const folder = path.split('/').slice(0, -2).join('/');
@@ -70,7 +70,7 @@ export class LogRotation {
   private readonly node: NodeScope;
   private readonly roster: Roster;
   private readonly names: LogRotations;
-  /** The highest run whose older logs were removed, by the folder of the container's logs. */
+  /** By container log folder, the attempt below which logs have already been removed. */
   private readonly cleaned = new Map<string, number>();
 
   constructor(node: NodeScope, roster: Roster, names: LogRotations) {
@@ -79,7 +79,7 @@ export class LogRotation {
     this.names = names;
   }
 
-  /** Looks again and again until the agent stops. */
+  /** Checks periodically until the agent stops. */
   async run(): Promise<void> {
     const { clock, limits, signal } = this.node;
     while (!signal.aborted) {
@@ -88,7 +88,7 @@ export class LogRotation {
     }
   }
 
-  /** Looks at every log once. One that cannot be looked at is looked at again the next time. */
+  /** Checks every log once. A log that fails is retried at the next check. */
   async look(): Promise<void> {
     for (const worker of this.roster.workers()) {
       for (const unit of worker.containers) {
@@ -116,7 +116,8 @@ export class LogRotation {
     const sizeBytes = await files.sizeBytes(path);
     if (sizeBytes !== undefined && sizeBytes <= limits.logFileBytes) return;
     const { numbers, newest, hasNewest } = await logPartsOf(files, path);
-    // Without any file it writes none, or has not begun; with older ones alone it writes to the last of those.
+    // With no files, the container has not logged yet. With only rotated files, the runtime still writes to the newest
+    // of them.
     if (numbers.length === 0) return;
     const rename = async () => {
       if (hasNewest) await files.rename(path, `${path}.${newest}`);
@@ -125,13 +126,13 @@ export class LogRotation {
     await this.removeOldest(path);
   }
 
-  /** What the runtime has read already it writes to the old file, for a moment. */
+  /** Reopens the log, then waits for the runtime to flush buffered output to the old file. */
   private async reopen(id: string): Promise<void> {
     const { runtime, clock, limits, signal } = this.node;
     try {
       await runtime.call((one) => one.reopenContainerLog(id));
     } catch (error) {
-      // It has exited meanwhile: nobody writes any more.
+      // The container has exited in the meantime, so there is no writer.
       if (runtimeErrorKind(error) === 'notFound') return;
       throw error;
     }
@@ -146,7 +147,7 @@ export class LogRotation {
     for (const number of aside.slice(0, -most)) await files.remove(partPath(path, parts, number));
   }
 
-  /** Logs of runs before the last one, whose containers the runtime does not have any more. */
+  /** Removes the logs of runs before the previous one, whose containers the runtime has already removed. */
   private async clean(folder: string, oldestKept: number): Promise<void> {
     if ((this.cleaned.get(folder) ?? 0) >= oldestKept) return;
     for (const name of await this.node.files.list(folder)) {

@@ -1,4 +1,4 @@
-// Which file holds the log that is asked for, or in Kubernetes' words why there is none.
+// Resolves a logs request to a log file, or throws kubelet's error message if there is none.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { LogsRequest } from '../../../../schemas/protocols/node.ts';
@@ -8,13 +8,13 @@ import { logFolderOf } from '../pod/sandbox.ts';
 import type { PodWorker } from '../pod/worker.ts';
 
 export interface LogSource {
-  /** Relative to the agent's files. */
+  /** Relative to the agent's private directory. */
   readonly path: string;
-  /** True while the container may write more. */
+  /** True while the container can still write to the log. */
   isLive(): boolean;
 }
 
-/** Throws BAD_REQUEST. An empty container name means the only one. */
+/** Throws BAD_REQUEST. The container name may be empty if the pod has only one container. */
 export function logSource(worker: PodWorker, request: LogsRequest): LogSource {
   const { pod } = worker;
   const spec = pod.spec!;
@@ -51,13 +51,13 @@ function currentRun(worker: PodWorker, container: string): Observation {
   throw bad(`container "${container}" in pod "${name}" is waiting to start: ${PULLING[reason] ?? reason}`);
 }
 
-/** Kubelet's words for what it says in full. */
+/** kubelet's descriptions of image pull failures. */
 const PULLING: Readonly<Record<string, string>> = {
   ErrImagePull: "image can't be pulled",
   ImagePullBackOff: 'trying and failing to pull image',
 };
 
-/** While it waits for its next start, the run that has just ended is the previous one. */
+/** During the crash back-off, the run that just exited counts as the previous one. */
 function previousRun(worker: PodWorker, container: string): Observation {
   const state = worker.unit(container)?.state;
   const { current, last } = state?.context ?? {};

@@ -1,5 +1,5 @@
-// The `logs` verb: streams a container's log to whoever asked, in bounded pieces, until its end, its reader's leave, or
-// the container's exit. Reads files only, and no faster than its reader does.
+// The `logs` verb: streams a container's log in bounded chunks until the log ends, the client disconnects or the
+// container exits. Files are read no faster than the client consumes them.
 import { decode } from '../../../../messaging/envelope.ts';
 import type { Message } from '../../../../messaging/ports.ts';
 import type { ByteStream } from '../../../../messaging/stream/index.ts';
@@ -29,7 +29,7 @@ export class LogStreams {
     this.names = names;
   }
 
-  /** Answers a request with a stream; never throws. */
+  /** Serves a request with a stream. Never throws. */
   answer(message: Message): void {
     const counter = { verb: 'logs' as const, what: 'log streams', most: this.node.limits.logStreams };
     this.desk.serve(message, counter, (stream) => this.stream(message, stream));
@@ -50,7 +50,7 @@ export class LogStreams {
   }
 }
 
-/** Smallest values, as Kubernetes has them. */
+/** Minimum values, as in Kubernetes. */
 const LEAST = { tailLines: 0, limitBytes: 1, sinceSeconds: 0 } as const;
 
 function formatOf(request: LogsRequest, now: number): LogFormat {

@@ -1,7 +1,6 @@
-// Keeps the routes to the pods of all other nodes: a node is looked at when one of its facts is heard and,
-// since facts may be lost, all nodes are every half minute or so and after each reconnection. While the
-// cluster is away the routes stay as they are. It decides nothing about routes and reads no object but
-// nodes. The node itself is among them, which is how it knows its zone.
+// Maintains the routes to the pods of all other nodes. It fetches a Node when a fact about it arrives. Because facts
+// can be lost, it also lists all Nodes about every 30 seconds and after each reconnect. Routes stay unchanged while the
+// cluster is unreachable. It reads only Nodes, including its own for the zone, and routes.ts computes the routes.
 
 import type { Bus, Clock, Random, Subscription, Timer, Trace } from '../../../../messaging/ports.ts';
 import { parseFact } from '../../../../messaging/subjects.ts';
@@ -20,7 +19,7 @@ export interface PeersOptions {
   /** The machine's InternalIP. */
   readonly address: string;
   readonly routes: PodRoutes;
-  /** Called whenever the nodes have been looked at, with the zone of this one. */
+  /** Called with this node's zone after every refresh of the Nodes. */
   readonly onZone: (zone: string | undefined) => void;
   readonly wire: Wire;
   readonly bus: Bus;
@@ -34,7 +33,7 @@ export interface PeersOptions {
   >;
 }
 
-/** More nodes that changed in one moment are listed rather than asked for one by one. */
+/** If more Nodes than this changed at once, list them all instead of fetching each. */
 const MOST_ASKED = 16;
 const ZONE = 'topology.kubernetes.io/zone';
 
@@ -47,18 +46,18 @@ export class Peers {
   private isLooking = false;
   private failures = 0;
   private told = '';
-  /** By name, as they were seen last. */
+  /** The last seen Nodes, by name. */
   private known = new Map<string, Node>();
-  /** Nodes of which a fact was heard since. */
+  /** Nodes with a fact since they were last fetched. */
   private stale = new Set<string>();
-  /** When all are to be listed again; at once when they never were. */
+  /** When the next full list is due. 0 means immediately. */
   private listAt = 0;
 
   constructor(options: PeersOptions) {
     this.options = options;
   }
 
-  /** From now on routes are kept; `podCIDR` is the range of this node's pods. */
+  /** Starts maintaining routes. `podCIDR` is this node's pod CIDR. */
   start(podCIDR: string): void {
     this.own = podCIDR;
     const { bus, wire } = this.options;
@@ -70,7 +69,7 @@ export class Peers {
     this.arm(0);
   }
 
-  /** The way to the cluster is open again. */
+  /** Schedules a full list after a reconnect, with jitter. */
   hurry(): void {
     const { random, limits } = this.options;
     if (!this.subscription) return;
@@ -78,14 +77,14 @@ export class Peers {
     this.arm(random.below(limits.reconnectSpreadMs));
   }
 
-  /** The routes stay. */
+  /** Stops watching Nodes and leaves the routes installed. */
   stop(): void {
     this.subscription?.unsubscribe();
     this.subscription = undefined;
     this.timer?.cancel();
   }
 
-  /** Other nodes that the cluster has not lost, by all that is known. */
+  /** Returns the other nodes that were not unreachable when last seen. */
   present(): string[] {
     const others = [...this.known.values()].filter(({ metadata }) => metadata.name !== this.options.node);
     return others.filter((node) => !isLost(node)).map(({ metadata }) => metadata.name);
@@ -124,7 +123,7 @@ export class Peers {
       return;
     }
     this.known = new Map((await this.nodes()).map((node) => [node.metadata.name, node]));
-    // Half of the usual time up to one and a half, so that nodes do not ask in step.
+    // Jitter between 0.5 and 1.5 times the interval, so that nodes do not list at the same time.
     this.listAt = clock.monotonic() + limits.referenceMs / 2 + random.below(limits.referenceMs);
   }
 
@@ -138,7 +137,7 @@ export class Peers {
     }
   }
 
-  /** All pages, or nothing: a node on a page not read would lose its route. */
+  /** Lists all pages or fails, because a Node on a missing page would lose its route. */
   private async nodes(): Promise<Node[]> {
     const id = { plural: 'nodes', namespace: '', name: '' };
     const nodes: Node[] = [];
@@ -172,7 +171,7 @@ export class Peers {
     this.tell(problems);
   }
 
-  /** What is in the way; once for as long as it is the same. */
+  /** Records an Event for the problems, unless they are the same as last time. */
   private tell(problems: readonly string[]): void {
     const { node, trace, note } = this.options;
     const message = `Could not create routes to the pods of other nodes: ${problems.join('; ')}`;
@@ -183,7 +182,7 @@ export class Peers {
     this.told = problems.length > 0 ? message : '';
   }
 
-  /** What is due earlier stays due. */
+  /** Schedules a reconcile, unless an earlier one is already scheduled. */
   private arm(delayMs: number): void {
     const { clock } = this.options;
     const dueAt = clock.monotonic() + Math.max(0, delayMs);
@@ -194,7 +193,7 @@ export class Peers {
   }
 }
 
-/** That it is lost is told by a fact; what else its agent says of itself may have changed since. */
+/** Checks only for Ready=Unknown, which a fact announces. The rest of the cached status may be stale. */
 function isLost({ status }: Node): boolean {
   return findCondition(status?.conditions, 'Ready', 'Unknown') !== undefined;
 }

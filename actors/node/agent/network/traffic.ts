@@ -1,5 +1,5 @@
-// What a node does for packets and names: routes to other nodes' pods, rules for Services, a name server, Services as
-// NATS subjects. Puts the parts together, each where the machine has what it needs; each is in a file of its own.
+// Assembles a node's networking: routes to other nodes' pods, the Service proxy, NetworkPolicies, load balancer IPs,
+// cluster DNS and Services as NATS subjects. Each component only runs if the machine has a driver for it.
 import { NO_BALANCING } from '../../../../schemas/node.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { gatewayAddress } from '../../drivers/network/gateway.ts';
@@ -39,7 +39,7 @@ export interface TrafficOptions {
     | 'apiRelay'
   >;
   readonly roster: Roster;
-  /** Why the machine fails to do something for Services; undefined: it does not. */
+  /** Called with the reason why a networking component fails, or with undefined when it recovers. */
   readonly onTrouble: (type: ServingCondition, trouble: string | undefined) => void;
 }
 
@@ -82,7 +82,7 @@ export class Traffic {
         subjects: wire.subjects,
         services,
         others: () => peers.present(),
-        // Who leads no packets has nothing to wait for.
+        // A node without a Service proxy has no rules to wait for.
         settled: async () => proxy?.settled(),
       });
     this.announcer =
@@ -111,7 +111,7 @@ export class Traffic {
     this.health = health && new HealthChecks(scope, health);
   }
 
-  /** The name servers that pods are told. */
+  /** The DNS servers to configure in pods. */
   get servers(): readonly string[] {
     return this.names?.servers ?? [];
   }
@@ -128,7 +128,7 @@ export class Traffic {
     void this.announcer?.start();
   }
 
-  /** The network for pods of this range is there; pods are not yet. */
+  /** Called when the pod network for this CIDR exists, before any pod is accepted. */
   async open(podCIDR: string): Promise<void> {
     await this.zone.recall();
     const relay = await this.apiRelay?.open(podCIDR).catch((error: unknown) => {
@@ -140,7 +140,7 @@ export class Traffic {
     await this.names?.open(gatewayAddress(podCIDR));
   }
 
-  /** Pods can get addresses: others are to be reached. */
+  /** Starts routing to other nodes' pods, once local pods can get addresses. */
   route(podCIDR: string): void {
     this.peers?.start(podCIDR);
   }
@@ -149,24 +149,26 @@ export class Traffic {
     this.peers?.hurry();
   }
 
-  /** Resolves when nobody leads anything new to the pod and it has taken what was, at the latest after so long. */
+  /**
+   * Resolves when no node routes new connections to the pod and it has accepted the pending ones, or after `mostMs`.
+   */
   async leave({ metadata, spec }: Pod, sandbox: SandboxFound | undefined, mostMs: number): Promise<void> {
     const { clock, limits, signal } = this.scope;
     const until = clock.monotonic() + mostMs;
     const isServing = await this.drain?.leave(metadata.namespace ?? 'default', metadata.uid!, mostMs);
     const { ips: [ip] = [], pid } = sandbox ?? {};
-    // What waits on the node's own network may be for others.
+    // On the host network, pending connections may belong to other processes.
     if (!isServing || !this.arrivals || !ip || !pid || spec?.hostNetwork) return;
     const leftMs = Math.min(until - clock.monotonic(), limits.takeMs);
     await untilTaken(this.arrivals, { ip, pid }, { clock, mostMs: leftMs, signal });
   }
 
-  /** Pods that end from now on end without the cluster's knowing: nobody is asked to leave them. */
+  /** Disables the drain handshake, because the cluster is not notified of pods that terminate during shutdown. */
   hush(): void {
     this.drain?.stop();
   }
 
-  /** What the kernel does goes on. */
+  /** The kernel's routes and rules stay in place. */
   async stop(): Promise<void> {
     this.subjects?.stop();
     this.peers?.stop();

@@ -1,5 +1,5 @@
-// CPU and memory as Linux counts them, for a container and for a pod as a whole: requests become shares, limits become
-// quota and a bound on memory, as Kubernetes translates them. Pure.
+// Translates the CPU and memory of a container or pod to cgroup settings as Kubernetes does: requests become CPU
+// shares, and limits become a CPU quota and a memory limit. Pure.
 
 import { limitOf, podLimit, podRequest, requestOf } from '../../../../schemas/pod/amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
@@ -8,12 +8,12 @@ import type { CgroupBounds } from '../../ports/machine.ts';
 import type { ContainerResources } from '../../ports/runtime.ts';
 
 export const CPU_PERIOD_MICROS = 100_000;
-/** The least that Linux takes. */
+/** The minimum that Linux accepts. */
 const LEAST_SHARES = 2;
 const LEAST_QUOTA_MICROS = 1_000;
 const MOST_SHARES = 262_144;
 
-/** `oomScoreAdj`: see `qos.ts`. */
+/** See `qos.ts` for `oomScoreAdj`. */
 export function containerBounds(container: Container, oomScoreAdj: number): ContainerResources {
   const limitMillis = limitOf(container, 'cpu');
   const memoryLimitBytes = limitOf(container, 'memory');
@@ -25,7 +25,7 @@ export function containerBounds(container: Container, oomScoreAdj: number): Cont
   };
 }
 
-/** A pod is bounded as a whole only where each of its containers is. */
+/** A pod gets a limit for a resource only if each of its containers has one. */
 export function podBounds(spec: PodSpec, mostProcesses: number | undefined): CgroupBounds {
   const limitMillis = podLimit(spec, 'cpu');
   const memoryBytes = podLimit(spec, 'memory');

@@ -1,12 +1,12 @@
-// A pod's conditions as its node sees them, by kubelet's rules and in its words. Whether a readiness gate is met the
-// node does not know: the Pod actor adds it. Pure: times come from the status before and from the one given in.
+// Computes a pod's conditions with kubelet's rules and messages. Readiness gates are evaluated by the Pod actor, not
+// here. Pure: transition times come from the previous status or from `now`.
 import { findCondition } from '../../../../schemas/conditions.ts';
 import type { ContainerStatus, PodCondition, PodStatus } from '../../../../schemas/pod/pod-status.ts';
 import { timestamp } from '../../../../schemas/time.ts';
 
 export type Phase = NonNullable<PodStatus['phase']>;
 
-/** The statuses of a pod's containers, sidecars apart from the init containers among which they stand. */
+/** The container statuses of a pod, with sidecars separated from the other init containers. */
 export interface Statuses {
   readonly init: readonly ContainerStatus[];
   readonly sidecars: readonly ContainerStatus[];
@@ -49,7 +49,7 @@ export function conditionsOf(
 
 function initialisation(phase: Phase, { init, sidecars, main }: Statuses): Verdict {
   if (phase === 'Succeeded') return { status: 'True', reason: 'PodCompleted' };
-  // A sidecar that is started anew does not take it back.
+  // The pod stays initialized when a sidecar restarts.
   if (main.some(hasRun)) return YES;
   const open = [
     ...init.filter((status) => endOf(status)?.exitCode !== 0),
@@ -69,7 +69,7 @@ function readiness(phase: Phase, { sidecars, main }: Statuses): Verdict {
   return { status: 'False', reason: 'ContainersNotReady', message };
 }
 
-/** A pod that had to go since its node was short of something. */
+/** The DisruptionTarget condition of a pod that was evicted under node pressure. */
 export function disruption(
   { before, now }: { before: PodStatus | undefined; now: number },
   message: string,

@@ -1,4 +1,4 @@
-// Which containers a pod has, and what each is in it. Pure.
+// Lists a pod's containers and classifies them as init, sidecar, regular or ephemeral. Pure.
 
 import { isSidecar } from '../../../../schemas/pod/amounts.ts';
 import type { Container, EphemeralContainer } from '../../../../schemas/pod/container.ts';
@@ -12,7 +12,7 @@ export function ephemeralOf({ spec }: Pod, name: string | undefined): EphemeralC
   return spec?.ephemeralContainers?.find((container) => container.name === name);
 }
 
-/** As in an Event: `spec.containers{web}`. */
+/** The field path that Events use, such as `spec.containers{web}`. */
 export function fieldPathOf(pod: Pod, name: string): string {
   if (ephemeralOf(pod, name)) return `spec.ephemeralContainers{${name}}`;
   return `spec.${isInit(pod, name) ? 'initContainers' : 'containers'}{${name}}`;
@@ -26,7 +26,7 @@ export function isInit({ spec }: Pod, name: string | undefined): boolean {
   return (spec?.initContainers ?? []).some((container) => container.name === name);
 }
 
-/** What a pod's machine goes by. */
+/** Derives the pod machine's settings from the pod spec. */
 export function podSettings({ spec }: Pod): PodSettings {
   const { initContainers = [], containers, restartPolicy = 'Always', terminationGracePeriodSeconds } = spec!;
   return {
@@ -38,7 +38,7 @@ export function podSettings({ spec }: Pod): PodSettings {
   };
 }
 
-/** A container whose sandbox is being replaced: its count is kept. */
+/** The state of a container whose sandbox is being replaced. Its restart count is kept. */
 export function notStartedYet(before: {
   restarts: number;
   last: Observation | undefined;

@@ -5,7 +5,10 @@ import { LABEL } from '../scope.ts';
 import { logFolderOf } from './sandbox.ts';
 import type { PodWorker } from './worker.ts';
 
-/** Call {@link saveRemovedRuns} afterwards: on a full disk, the pod's file can be written only then. */
+/**
+ * Call {@link saveRemovedRuns} afterwards, because on a full disk the pod's file can only be written once the
+ * containers are removed.
+ */
 export async function removeDeadContainers(worker: PodWorker): Promise<void> {
   const { runtime, files, cluster, node } = worker.node;
   await saveRemovedRuns(worker).catch(() => {});

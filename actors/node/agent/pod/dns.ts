@@ -1,5 +1,5 @@
-// The resolver settings of a pod: the cluster's or the machine's by its policy, with what the pod adds, without
-// repetitions, and cut to what resolvers take; what was cut is said in kubelet's words. Pure.
+// Computes a pod's resolver settings: the cluster's or the machine's according to `dnsPolicy`, merged with `dnsConfig`,
+// deduplicated, and truncated to the resolver's limits with kubelet's warnings. Pure.
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 
 /** Settings as in resolv.conf. */
@@ -9,11 +9,11 @@ export interface PodDns {
   readonly options: readonly string[];
 }
 
-/** What a node knows of names. */
+/** A node's DNS configuration. */
 export interface Resolver {
-  /** The machine's own settings, as they are now. */
+  /** Returns the machine's current settings. */
   readonly machine: () => PodDns;
-  /** Servers that know the cluster's names. While there are none, pods get the machine's settings. */
+  /** The cluster DNS servers. While there are none, pods get the machine's settings. */
   readonly clusterServers: readonly string[];
   readonly clusterDomain: string;
 }
@@ -24,7 +24,7 @@ export const NO_RESOLVER: Resolver = {
   clusterDomain: 'cluster.local',
 };
 
-/** A resolver whose servers are those that there are when it is asked, unless it is given some. */
+/** Fills in defaults. Unless `given` lists cluster servers, they are read from `servers` on each access. */
 export function resolverWith(given: Partial<Resolver>, servers: () => readonly string[]): Resolver {
   const resolver = { ...NO_RESOLVER, ...given };
   return {
@@ -36,13 +36,13 @@ export function resolverWith(given: Partial<Resolver>, servers: () => readonly s
 }
 
 const NOTHING: PodDns = { servers: [], searches: [], options: [] };
-/** What libc reads. */
+/** The limits of libc. */
 const MOST_SERVERS = 3;
 const MOST_SEARCHES = 32;
 const MOST_SEARCH_LENGTH = 2_048;
 const MOST_PATH_LENGTH = 253;
 
-/** The settings of a pod, and sentences about what had to be left out of them. */
+/** A pod's settings, and warnings about entries that had to be omitted. */
 export function dnsOf(resolver: Resolver, pod: Pod): { dns: PodDns; omitted: readonly string[] } {
   const { dnsConfig } = pod.spec!;
   const base = baseOf(resolver, pod);
@@ -65,7 +65,7 @@ function baseOf({ machine, clusterServers, clusterDomain }: Resolver, { spec, me
 
 const once = (values: readonly string[]) => [...new Set(values)];
 
-/** An option that the pod gives takes the place of one of the same name. */
+/** The pod's options override base options with the same name. */
 function merged(base: readonly string[], own: readonly { name?: string; value?: string }[]): string[] {
   const options = new Map<string, string>();
   for (const option of base) options.set(option.split(':')[0]!, option);
@@ -89,7 +89,7 @@ function cut(whole: PodDns): { dns: PodDns; omitted: readonly string[] } {
   return { dns: { ...whole, servers, searches }, omitted };
 }
 
-/** Reads a resolv.conf: the last search line counts, as for libc. */
+/** Parses a resolv.conf. As in libc, the last search line wins. */
 export function parseResolvConf(text: string): PodDns {
   const servers: string[] = [];
   let searches: string[] = [];

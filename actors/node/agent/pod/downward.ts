@@ -1,11 +1,11 @@
-// What a pod may be told of itself: its fields and the amounts of its containers, as texts for variables and files.
-// Pure; Kubernetes' rules and words.
+// The Downward API: formats a pod's fields and container resources for environment variables and files, with
+// Kubernetes' rules and messages. Pure.
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { formatBytes, nanosOf } from '../../../../schemas/quantity.ts';
 import type { NodeCapacity } from '../resources/promises.ts';
 
-/** What the node knows of the pod beside its object. */
+/** Downward API values that come from the node rather than the pod object. */
 export interface PodPlace {
   readonly node: string;
   readonly hostIP: string;
@@ -13,7 +13,7 @@ export interface PodPlace {
   readonly capacity: NodeCapacity;
 }
 
-/** A pod on its node's network has the node's address. */
+/** A pod on the host network has the node's address. */
 export function placeOf(
   { node, hostIP, capacity }: Omit<PodPlace, 'podIPs'>,
   pod: Pod,
@@ -30,7 +30,7 @@ export interface ResourceSelector {
 
 const SUBSCRIPT = /^metadata\.(labels|annotations)\['([^']+)'\]$/;
 
-/** The text of a field, empty when the pod has none; undefined for a path that is no field. */
+/** The value of a field: empty if it is not set, and undefined for an unsupported path. */
 export function fieldText(path: string, pod: Pod, place: PodPlace): string | undefined {
   const { metadata, spec } = pod;
   const [, list, key] = SUBSCRIPT.exec(path) ?? [];
@@ -68,8 +68,8 @@ function pairs(map: Readonly<Record<string, string>> = {}): string {
 }
 
 /**
- * An amount of a container in units of the divisor, rounded up. A limit that is not set is what the node has. Throws
- * a RangeError for a container or a resource that there is not.
+ * A container's resource amount in units of the divisor, rounded up. An unset limit defaults to the node's capacity.
+ * Throws a RangeError for an unknown container or resource.
  */
 export function resourceText(
   { resource, containerName, divisor }: ResourceSelector,

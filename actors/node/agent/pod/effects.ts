@@ -1,5 +1,4 @@
-// Performs what a pod's machine asks for: sandboxes in the runtime, its files, its containers' cells. Decides
-// nothing; each is safe to repeat.
+// Performs the pod machine's effects: manages the pod's sandboxes, files and containers. All are idempotent.
 
 import type { AnyEventObject } from 'xstate';
 import { asTroupeError } from '../../../../messaging/envelope.ts';
@@ -46,7 +45,7 @@ export async function performPod(effect: Effect, worker: PodWorker): Promise<Any
   }
 }
 
-/** What went wrong is told by an Event for each volume. */
+/** Each volume that fails records its own Event. */
 async function mountVolumes(worker: PodWorker): Promise<PodEvent> {
   return worker.volumes.prepare().then(
     () => ({ type: 'volumes.ready' }),
@@ -80,8 +79,8 @@ async function createSandbox(worker: PodWorker, attempt: number): Promise<PodEve
 }
 
 /**
- * A sandbox that died is replaced. The one before is kept, stopped, until the next time: its containers tell an agent
- * that crashes in between how often they were started.
+ * Cleans up before a dead sandbox is replaced. The newest sandbox is stopped but kept until the next replacement, so
+ * that a restarted agent can recover the restart counts from its containers.
  */
 async function leaveSandboxes(worker: PodWorker): Promise<void> {
   await worker.forgetContainers();
@@ -95,7 +94,10 @@ async function leaveSandboxes(worker: PodWorker): Promise<void> {
   }
 }
 
-/** The attempt is taken: by ourselves, in a call whose answer was lost. One that is not whole is removed. */
+/**
+ * Handles "already exists" by returning the sandbox that an earlier call created before its reply was lost. A sandbox
+ * that is not ready is removed.
+ */
 async function taken(node: NodeScope, config: SandboxConfig, error: unknown): Promise<string> {
   if (runtimeErrorKind(error) !== 'alreadyExists' || !hasCode(error, 'RUNTIME')) throw error;
   const all = await node.runtime.call((runtime) => runtime.listPodSandbox());
@@ -113,7 +115,7 @@ export async function sandboxFound(node: NodeScope, id: string): Promise<Sandbox
   return { id, attempt, ips, pid, createdAt };
 }
 
-/** Half of the time to end is the containers' own, however slow others are. */
+/** Draining gets at most half of the grace period. The rest is left to the containers. */
 async function leaveServices(
   { node, pod }: PodWorker,
   { sandbox, by }: { readonly sandbox: SandboxFound | undefined; readonly by: number },
@@ -134,7 +136,7 @@ async function deadline(worker: PodWorker): Promise<PodEvent | undefined> {
   return { type: 'pod.expired', failure, at: worker.node.clock.now() };
 }
 
-/** Frees a terminated pod's resources, address and volumes. Unless it was evicted, its containers stay. */
+/** Frees a terminated pod's resources, address and volumes. Its containers are kept unless the pod was evicted. */
 async function release(worker: PodWorker, sandboxId: string | undefined): Promise<undefined> {
   const { clock, limits, runtime, trace } = worker.node;
   const mustRemoveContainers = isEvicted(worker) || worker.kept.removedRuns !== undefined;

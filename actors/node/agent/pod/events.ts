@@ -1,15 +1,15 @@
-// What a pod's machine on its node knows, and the events that it hears.
+// The context and events of the agent's pod machine.
 export interface SandboxFound {
   readonly id: string;
   readonly attempt: number;
   readonly ips: readonly string[];
-  /** A process in its network namespace, if the runtime tells. */
+  /** A process in the sandbox's network namespace, if the runtime reports one. */
   readonly pid?: number;
   readonly createdAt: number;
 }
 
 export interface PodSettings {
-  /** In order; sidecars are among them. */
+  /** Init containers in order, including sidecars. */
   readonly init: readonly string[];
   readonly sidecars: readonly string[];
   readonly main: readonly string[];
@@ -17,30 +17,30 @@ export interface PodSettings {
   readonly restartPolicy: 'Always' | 'OnFailure' | 'Never';
 }
 
-/** Why a pod was failed as a whole. */
+/** The reason why the whole pod failed. */
 export interface PodFailure {
   readonly reason: string;
   readonly message: string;
-  /** It had to go for the sake of others. */
+  /** The pod was evicted to relieve node pressure. */
   readonly isDisruption?: boolean;
 }
 
 export interface PodContext {
   readonly settings: PodSettings;
-  /** Counts the sandboxes. */
+  /** The attempt number of the sandbox. */
   readonly attempt: number;
   readonly tries: number;
   readonly sandbox?: SandboxFound;
-  /** Init containers that have ended well, or have started when they are sidecars. */
+  /** The number of init containers that have succeeded or, for sidecars, started. */
   readonly initDone: number;
-  /** Containers asked for that have not ended for good. */
+  /** Containers that were started and have not terminated permanently. */
   readonly live: readonly string[];
-  /** An init container failed and is not started anew. */
+  /** An init container failed and will not be restarted. */
   readonly initFailed: boolean;
   readonly failure?: PodFailure;
-  /** When the end has been asked for. */
+  /** Set once a stop is requested. */
   readonly graceSeconds?: number;
-  /** Epoch milliseconds by which all its containers have to have ended; `at` is the time of the last event. */
+  /** The termination deadline of all containers, in epoch milliseconds. `at` is the time of the last event. */
   readonly endBy: number;
   readonly at: number;
 }
@@ -62,11 +62,11 @@ export type PodEvent =
   | { type: 'sandbox.ready'; sandbox: SandboxFound }
   | { type: 'sandbox.failed'; message: string }
   | { type: 'pod.refused'; failure: PodFailure }
-  /** `isUnused`: no container was made in it. */
+  /** `isUnused` is true if no container was created in the sandbox. */
   | { type: 'sandbox.lost'; at: number; isUnused?: boolean }
   | { type: 'container.started'; name: string }
   | { type: 'container.ended'; name: string; ok: boolean; at: number }
-  /** Its containers get `graceSeconds` to end; absent: what its spec gives. */
+  /** `graceSeconds` defaults to the grace period in the pod's spec. */
   | { type: 'pod.expired'; failure: PodFailure; at: number; graceSeconds?: number }
   | { type: 'pod.stop'; graceSeconds: number; by: number; at: number }
   | { type: 'services.left'; at: number }

@@ -1,8 +1,8 @@
-// Fails a pod that takes more of the machine than it may, as kubelet evicts: the pod ends with a short grace, and users
-// see why.
+// Evicts a pod that uses too much of a resource, as kubelet does: the pod fails with a short grace period, and its
+// status shows the reason.
 import type { PodWorker } from './worker.ts';
 
-/** As in Kubernetes: what takes too much is not asked kindly. */
+/** As in Kubernetes, an evicted pod does not get its normal grace period. */
 export const EVICTION_GRACE_SECONDS = 1;
 const EVICTED = 'Evicted';
 
@@ -10,12 +10,12 @@ export function isEvicted({ state }: PodWorker): boolean {
   return state.context.failure?.reason === EVICTED;
 }
 
-/** Nothing is to be started any more, or all has ended. */
+/** Whether the pod is terminating or has terminated. */
 export function isEnding({ state: { value, context } }: PodWorker): boolean {
   return value === 'ended' || context.failure !== undefined || context.graceSeconds !== undefined;
 }
 
-/** `isDisruption`: it has to go for the sake of others. One that is ending already is let go on with it. */
+/** `isDisruption` marks an eviction under node pressure. Does nothing if the pod is already terminating. */
 export function evict(worker: PodWorker, message: string, isDisruption = false): void {
   if (isEnding(worker)) return;
   worker.note('Warning', EVICTED, message);

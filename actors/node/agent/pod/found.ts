@@ -1,8 +1,8 @@
-// What the runtime remembers of a pod, in the shape in which a restarted agent takes it over.
+// A pod's state in the runtime, in the form in which a restarted agent adopts it.
 import type { Observation } from '../container/run.ts';
 import type { SandboxFound } from './events.ts';
 
-/** What the runtime remembers of a container: its runs, oldest first. */
+/** A container's runs in the runtime, oldest first. */
 export interface FoundContainer {
   readonly runs: readonly Observation[];
   readonly strikes: number;
@@ -13,9 +13,9 @@ export interface FoundContainer {
 export interface FoundPod {
   readonly sandbox: SandboxFound;
   readonly ready: boolean;
-  /** All its sandboxes, that one included. */
+  /** All sandboxes of the pod, including the current one. */
   readonly sandboxes: readonly string[];
   readonly containers: ReadonlyMap<string, FoundContainer>;
-  /** The last run of each container in sandboxes before this one. */
+  /** The last run of each container in older sandboxes. */
   readonly earlier: ReadonlyMap<string, Observation>;
 }

@@ -1,12 +1,11 @@
-// The names a pod has for itself: the hostname that its containers see, and its name in the cluster's domain. Pure;
-// kubelet's rules.
+// Computes a pod's hostname and its fully qualified name in the cluster domain, by kubelet's rules. Pure.
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 
-/** What DNS allows for one label, and what Linux allows for a hostname. */
+/** Maximum lengths of a DNS label and of a Linux hostname. */
 const LABEL_LENGTH = 63;
 const HOSTNAME_LENGTH = 64;
 
-/** The pod's own name, or the one it asks for: cut to what may be one label. */
+/** `spec.hostname` or the pod's name, truncated to one DNS label. */
 export function hostnameOf({ metadata, spec }: Pod): string {
   const name = spec?.hostname || metadata.name;
   return name.length <= LABEL_LENGTH ? name : name.slice(0, LABEL_LENGTH).replace(/[-.]+$/, '');
@@ -19,7 +18,7 @@ export function qualifiedNameOf(pod: Pod, clusterDomain: string): string | undef
   return `${hostnameOf(pod)}.${subdomain}.${pod.metadata.namespace ?? 'default'}.svc.${clusterDomain}`;
 }
 
-/** What the kernel is told. Throws a RangeError when the whole name is asked for and too long for it. */
+/** The hostname to set in the kernel. Throws a RangeError if `setHostnameAsFQDN` is set and the name is too long. */
 export function kernelHostname(pod: Pod, clusterDomain: string): string {
   const whole = pod.spec!.setHostnameAsFQDN ? qualifiedNameOf(pod, clusterDomain) : undefined;
   if (whole === undefined) return hostnameOf(pod);

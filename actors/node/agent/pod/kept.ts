@@ -1,5 +1,5 @@
-// What an agent keeps on disk of a pod it was told to run: one private file per pod, written before the order is
-// acknowledged. Together with what the runtime remembers it is all that a restarted agent needs.
+// The agent's pod checkpoints: one private file per pod, written before the run request is acknowledged. A restarted
+// agent needs only these files and the runtime's state.
 import { decode, encode } from '../../../../messaging/envelope.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { sameJson } from '../../../../schemas/same-json.ts';
@@ -13,22 +13,22 @@ export interface KeptPod {
   readonly fence: number;
   /** Set if its namespace had NetworkPolicies: the node needs their rules as of this revision or later. */
   readonly policyRevision?: number;
-  /** Epoch milliseconds at which the node took the pod. */
+  /** When the node accepted the pod, in epoch milliseconds. */
   readonly startedAt: number;
-  /** Set when the pod has been told to end. */
+  /** Set once a stop is requested. */
   readonly graceSeconds?: number;
-  /** Epoch milliseconds at which that grace is over. */
+  /** The end of the grace period, in epoch milliseconds. */
   readonly stopBy?: number;
-  /** What probes and hooks last made of each container, by name: after a crash nobody has to wait for new answers. */
+  /** The last probe and hook results by container name, so that a restarted agent need not wait for new ones. */
   readonly health?: Readonly<Record<string, Health>>;
-  /** Set when all its containers have ended for good. */
+  /** Set when all containers have terminated permanently. */
   readonly ended?: { readonly failure?: PodFailure };
   /** The last runs of each container, oldest first. Set when the containers are removed before the pod is deleted. */
   readonly removedRuns?: Readonly<Record<string, readonly Observation[]>>;
 }
 
 const FOLDER = 'pods';
-/** Uids become names of files and control groups. */
+/** UIDs are used in the names of files and cgroups. */
 const UID = /^[A-Za-z0-9][A-Za-z0-9-]{0,62}$/;
 
 export function isUid(text: unknown): text is string {
@@ -37,7 +37,7 @@ export function isUid(text: unknown): text is string {
 
 const fileOf = (uid: string) => `${FOLDER}/${uid}.json`;
 
-/** The file of one pod: what it holds, and how that changes, one change after another. */
+/** The checkpoint file of one pod. Updates are serialized. */
 export class KeptFile {
   private readonly files: Files;
   private writing: Promise<void> = Promise.resolve();
@@ -49,7 +49,7 @@ export class KeptFile {
     this.current = first;
   }
 
-  /** What it holds changes when it is on disk. */
+  /** Applies a change. `current` is updated after the file is written. */
   change(changeOf: (now: KeptPod) => Partial<KeptPod> | undefined): Promise<void> {
     return this.inOrder(async () => {
       const change = changeOf(this.current);
@@ -60,7 +60,7 @@ export class KeptFile {
     });
   }
 
-  /** After what is being written; whatever changes later is not written any more, or the pod would come back. */
+  /** Removes the file after pending writes. Later changes are not written, because they would restore the pod. */
   remove(): Promise<void> {
     return this.inOrder(async () => {
       await this.files.remove(fileOf(this.current.pod.metadata.uid!));
@@ -68,7 +68,7 @@ export class KeptFile {
     });
   }
 
-  /** Writes a container's health down when it has turned. */
+  /** Stores a container's probe results if they have changed. */
   takeHealth(name: string, health: Health): Promise<void> {
     return this.change(({ health: known, ended }) =>
       ended || sameJson(known?.[name], health) ? undefined : { health: { ...known, [name]: health } },
@@ -86,7 +86,7 @@ export function writeKept(files: Files, kept: KeptPod): Promise<void> {
   return files.write(fileOf(kept.pod.metadata.uid!), encode(kept));
 }
 
-/** Reads all files; one that cannot be understood is named in `broken` and explains nothing. */
+/** Reads all checkpoints. Files that cannot be parsed are listed in `broken` and otherwise ignored. */
 export async function readAllKept(files: Files): Promise<{ kept: KeptPod[]; broken: string[] }> {
   const kept: KeptPod[] = [];
   const broken: string[] = [];

@@ -1,7 +1,7 @@
-// One pod's decisions on its node: volumes, a sandbox, init containers one after another, then the others; and its end,
-// in turns: sidecars are the last to go, in reverse order. What each container does is its own machine's business: this
-// one hears only that it has started, and that it ended for good. Never touches the world. A pod found in the runtime
-// after a crash walks the same way: "starting" a container that runs adopts it.
+// The agent's state machine of one pod: mounts volumes, creates the sandbox, runs the init containers in order and then
+// the regular ones. On termination, sidecars stop last, in reverse order. Each container has its own machine; this one
+// only learns that a container has started or terminated permanently. It performs no I/O. A pod that is adopted after
+// an agent restart takes the same path, because starting a running container adopts it.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../../schemas/back-off.ts';
@@ -32,7 +32,7 @@ export const podMachine = setup({
       const { sandbox } = eventOf(event, 'sandbox.ready', 'pod.adopted');
       return { sandbox, attempt: sandbox.attempt, tries: 0 };
     }),
-    /** Once a main container was made, no init container is waited for any more. */
+    /** Once a regular container exists, the init containers count as done. */
     keepAdopted: assign(({ context: { settings }, event }) => {
       const { isInitialized } = eventOf(event, 'pod.adopted');
       return isInitialized ? { initDone: settings.init.length, live: settings.sidecars } : {};
@@ -63,10 +63,10 @@ export const podMachine = setup({
     keepInitFailure: assign(({ context, event }) => ({ live: without(context, event), initFailed: true })),
     keepStop: assign(({ context, event }) => {
       const { graceSeconds, by, at } = eventOf(event, 'pod.stop');
-      // One that ends by itself already is not given more.
+      // A stop request never extends an existing deadline.
       return { graceSeconds, endBy: context.endBy > 0 ? Math.min(context.endBy, by) : by, at };
     }),
-    /** It ends by itself, with the grace that its spec gives unless something else is said. */
+    /** The pod terminates without a stop request. The grace period is the spec's unless the event overrides it. */
     keepEnd: assign(({ context, event }) => {
       const { at, graceSeconds = context.settings.graceSeconds }: { at: number; graceSeconds?: number } =
         eventOf(event, 'pod.expired', 'container.ended', 'sandbox.lost');
@@ -85,7 +85,7 @@ export const podMachine = setup({
       const { name } = eventOf(event, 'container.started');
       return settings.sidecars.includes(name) && settings.init[initDone] === name;
     },
-    /** Others had their turn, and somebody's has come. */
+    /** Whether this exit allows the next container in the stop order to be stopped. */
     isTurnOver: ({ context, event }) => {
       const { name, at } = eventOf(event, 'container.ended');
       const left = { ...context, live: without(context, event), at };
@@ -94,7 +94,7 @@ export const podMachine = setup({
     },
     isReady: ({ event }) => eventOf(event, 'pod.adopted').ready,
     hasInit: ({ context }) => context.initDone < context.settings.init.length,
-    /** A sidecar ends for good only together with its pod. */
+    /** A sidecar only terminates permanently with its pod, so its exit code is ignored. */
     endedWell: ({ context, event }) => {
       const { ok, name } = eventOf(event, 'container.ended');
       return ok || context.settings.sidecars.includes(name);
@@ -103,7 +103,7 @@ export const podMachine = setup({
     isSooner: ({ context, event }) =>
       context.graceSeconds === undefined || eventOf(event, 'pod.stop').by < context.endBy,
     mustReplaceSandbox: ({ event }) => eventOf(event, 'pod.adopted').mustReplace,
-    /** A pod that never restarts does not get a second sandbox for containers that died with the first. */
+    /** With `restartPolicy: Never`, a sandbox is only replaced if no container was created in it. */
     mayReplaceSandbox: ({ context, event }) =>
       context.settings.restartPolicy !== 'Never' || eventOf(event, 'sandbox.lost').isUnused === true,
   },
@@ -159,7 +159,7 @@ export const podMachine = setup({
         'pod.expired': { actions: 'keepFailure' },
       },
     },
-    // What is missing may be there soon; whoever makes it is heard of at once.
+    // Retries immediately when a missing volume source appears.
     mountBackOff: {
       after: { mountRetry: 'mounting' },
       on: {
@@ -221,7 +221,7 @@ export const podMachine = setup({
     },
     running: {
       tags: 'settled',
-      // The init containers, too: one that is adopted is known by its end.
+      // Includes the init containers, so that adopted ones report their exit status.
       entry: {
         type: 'startContainers',
         params: ({ context: { settings } }) => ({ names: [...settings.init, ...settings.main] }),
@@ -243,7 +243,7 @@ export const podMachine = setup({
         ],
       },
     },
-    // Nobody is to lead anything new to it when its containers are told to end.
+    // Removes the pod from Service routing before its containers are stopped.
     leaving: {
       entry: {
         type: 'leaveServices',
@@ -280,7 +280,7 @@ export const podMachine = setup({
         'pod.stop': { guard: 'isSooner', target: 'stopping', reenter: true, actions: 'keepStop' },
       },
     },
-    // All its containers have terminated and will not restart.
+    // All containers have terminated and will not restart.
     ended: {
       tags: 'settled',
       entry: { type: 'release', params: ({ context }) => ({ sandboxId: context.sandbox?.id }) },

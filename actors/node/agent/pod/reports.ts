@@ -1,7 +1,6 @@
-// Reports one pod's observed status to its actor: the whole status with a counter that only grows, until it is
-// acknowledged. What changes within one turn is one report; a quick start is one report, too. Now and then what is
-// known already is told again, with the counter it had: that costs no write and shows whether the pod still belongs
-// here.
+// Reports one pod's status to its actor. Each report has the full status and an increasing counter, and is retried
+// until acknowledged. Changes within one turn, or during a fast start, are coalesced. An unchanged status is resent
+// periodically with the same counter, which causes no write and confirms that the pod still belongs on this node.
 import { hashOf } from '../../../../messaging/identity.ts';
 import type { Clock, Timer, Trace } from '../../../../messaging/ports.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
@@ -18,14 +17,14 @@ export interface ReporterOptions {
   readonly wire: Wire;
   readonly node: string;
   readonly pod: Pod;
-  /** Undefined when nobody remembers what became of it: then only its end is told. */
+  /** Returns undefined if the pod's containers no longer exist. Only its removal is reported then. */
   readonly status: () => PodStatus | undefined;
   readonly isGone: () => boolean;
-  /** It has been ordered to end. */
+  /** Whether a stop was requested. */
   readonly isEnding: () => boolean;
-  /** The actor does not know this pod, or not here: what is here of it has to go. */
+  /** Called if the actor does not know this pod or has bound it elsewhere. The local pod must be removed. */
   readonly onUnknown: () => void;
-  /** The actor knows that nothing is left. */
+  /** Called when the actor has acknowledged the pod's removal. */
   readonly onFinished: () => void;
 }
 
@@ -43,7 +42,7 @@ export class PodReporter {
     this.delivery = new Delivery({ clock, limits, send: () => this.send() });
   }
 
-  /** `settled`: nothing more is expected soon. */
+  /** `settled` is true if no further change is expected soon. */
   changed(settled: boolean): void {
     this.isNews = true;
     this.delivery.changed(settled ? 0 : this.options.limits.coalesceMs);
@@ -53,7 +52,7 @@ export class PodReporter {
     this.delivery.hurry();
   }
 
-  /** The pod may have been given away meanwhile: asks soon, spread over time like the pods of all nodes. */
+  /** Resends the status soon, since the pod may have been moved. Jitter spreads the reports of all nodes. */
   confirmSoon(): void {
     const { limits } = this.options;
     this.confirmIn(limits.reconnectSpreadMs * this.share());
@@ -65,7 +64,7 @@ export class PodReporter {
     this.delivery.stop();
   }
 
-  /** Spread over time by the pod's uid, so that the pods of a node do not all speak at once. */
+  /** Jitter based on the pod's UID spreads the reports of a node's pods. */
   private confirmLater(): void {
     this.confirmIn(this.options.limits.confirmMs * (0.5 + this.share()));
   }
@@ -76,7 +75,7 @@ export class PodReporter {
     this.confirming = this.options.clock.after(ms, () => this.delivery.changed(0));
   }
 
-  /** Of a spread, from 0 to 1: always the same for one pod. */
+  /** A fraction from 0 to 1 that is constant for each pod. */
   private share(): number {
     return (hashOf(this.options.pod.metadata.uid ?? '') % 1_000) / 1_000;
   }
@@ -101,7 +100,7 @@ export class PodReporter {
     try {
       const answer = (await wire.tell({ plural: 'pods', namespace, name }, report)) as ReportAnswer;
       if (answer?.counter !== undefined && answer.counter > report.counter) {
-        // This machine's clock was set back: the report was taken for an old one.
+        // The machine's clock was set back, so the actor treated the report as stale.
         this.counter = answer.counter;
         this.changed(true);
         return;

@@ -1,6 +1,5 @@
-// The pods of one node: takes orders for them, keeps their fences, and ties workers, reports and promises
-// together. An order is kept on disk before it is acknowledged; a sender whose fence is lower than one seen
-// is refused.
+// The pod workers of one node. Handles offer, run and stop requests, and connects each worker to its status reporter
+// and reservation. A request is checkpointed before it is acknowledged, and one with a stale fence is refused.
 
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
@@ -18,7 +17,7 @@ import { PodWorker } from './worker.ts';
 interface Entry {
   readonly worker: PodWorker;
   readonly reporter: PodReporter;
-  /** Resolves when the order is on disk. */
+  /** Resolves when the request is checkpointed. */
   kept: Promise<void>;
 }
 
@@ -30,14 +29,14 @@ interface Seen {
 export class Roster {
   private readonly node: NodeScope;
   private readonly wire: Wire;
-  /** Pods that their actors do not want here. */
+  /** Pods that their actors no longer assign to this node. */
   private readonly unwanted = new WeakSet<PodWorker>();
   private readonly promises: Promises;
   private readonly entries = new Map<string, Entry>();
   private readonly seen = new Map<string, Seen>();
-  /** Who owns an id of the runtime. */
+  /** Workers by container or sandbox ID. */
   private readonly owners = new Map<string, PodWorker>();
-  /** Set when nothing is to be told to actors any more. */
+  /** Set while pods are removed without reporting to their actors. */
   private isQuiet = false;
   private onEmpty: (() => void) | undefined;
 
@@ -115,7 +114,7 @@ export class Roster {
     return { accepted: true, gone: worker.isGone };
   }
 
-  /** Goes on with a pod of which the disk and the runtime know. */
+  /** Resumes a pod from its checkpoint and its state in the runtime. */
   adopt(kept: KeptPod, found: FoundPod | undefined): void {
     const uid = kept.pod.metadata.uid!;
     if (this.entries.has(uid)) return;
@@ -130,23 +129,23 @@ export class Roster {
     reporter.changed(false);
   }
 
-  /** Goes on with a pod whose file was lost. */
+  /** Adopts a pod whose checkpoint was lost, and writes a new one. */
   async takeOver(kept: KeptPod, found: FoundPod | undefined): Promise<void> {
     await writeKept(this.node.files, kept);
     this.adopt(kept, found);
   }
 
-  /** The way to the actors is open again. */
+  /** Retries pending reports immediately, after a reconnect. */
   hurry(): void {
     for (const { reporter } of this.entries.values()) reporter.hurry();
   }
 
-  /** This node was away for long: any of its pods may have been given away. */
+  /** Reconfirms all pods after a long outage, since any of them may have been moved. */
   confirm(): void {
     for (const { reporter } of this.entries.values()) reporter.confirmSoon();
   }
 
-  /** Leaves everything as it is. */
+  /** Stops managing all pods and leaves them running. */
   leave(): void {
     for (const { worker, reporter } of this.entries.values()) {
       worker.leave();
@@ -154,7 +153,7 @@ export class Roster {
     }
   }
 
-  /** Ends every pod without telling anybody; resolves when all are gone. */
+  /** Terminates all pods without reporting to their actors. Resolves when all are removed. */
   async removeAll(): Promise<void> {
     this.isQuiet = true;
     const empty = new Promise<void>((resolve) => {
@@ -170,7 +169,7 @@ export class Roster {
     this.onEmpty = undefined;
   }
 
-  /** Applies a newer spec once it is on disk. */
+  /** Checkpoints and applies a newer spec. */
   private async update({ worker }: Entry, pod: Pod): Promise<void> {
     if ((pod.metadata.generation ?? 0) > (worker.pod.metadata.generation ?? 0)) await worker.update(pod);
   }
@@ -178,7 +177,7 @@ export class Roster {
   private runAgain(entry: Entry, fence: number): Accepted {
     const { worker, reporter } = entry;
     if (fence > worker.kept.fence) void this.keep(entry, { fence }).catch(() => {});
-    // It is told again because no report has arrived.
+    // The actor repeats the request because it has not received a report.
     reporter.changed(true);
     return { accepted: true, gone: worker.isGone };
   }
@@ -190,7 +189,7 @@ export class Roster {
     return written;
   }
 
-  /** `isRemnant`: it was being removed, and its containers are gone already. */
+  /** `isRemnant` marks a pod whose removal was interrupted after its containers were removed. */
   private add(kept: KeptPod, isRemnant = false): Entry {
     const { node, wire } = this;
     const uid = kept.pod.metadata.uid!;
@@ -219,14 +218,14 @@ export class Roster {
     return entry;
   }
 
-  /** Its actor does not want it here: it was deleted, or runs elsewhere by now. */
+  /** Terminates a pod that was deleted or is now bound to another node. */
   private unknown(entry: Entry): void {
     const { worker } = entry;
-    // Once: each change of a pod that ends is reported, and each report of it is answered like this.
+    // Acts only once, although every later report of the terminating pod gets the same reply.
     if (this.unwanted.has(worker)) return;
     this.unwanted.add(worker);
     const graceSeconds = worker.pod.spec?.terminationGracePeriodSeconds ?? 30;
-    // An agent that comes anew goes on ending it. It ends all the same when that cannot be written.
+    // The checkpoint lets a restarted agent finish the termination. The pod terminates even if the write fails.
     void this.keep(entry, { graceSeconds }).catch(() => {});
     worker.stop(graceSeconds);
   }
@@ -237,8 +236,8 @@ export class Roster {
   }
 
   /**
-   * Nothing is left of the pod, and nobody has to be told any more. Its file stays until then: an agent that came anew
-   * without it would run the pod again if it was ordered to.
+   * Removes the checkpoint after the pod is gone and its actor has been notified. Without it, a restarted agent would
+   * run the pod again on a repeated request.
    */
   private async finish(uid: string): Promise<void> {
     const { trace } = this.node;
@@ -246,7 +245,7 @@ export class Roster {
       .get(uid)
       ?.worker.forget()
       .catch((error: unknown) => {
-        // Whoever comes anew finds that the pod is to end, and tells once more that it has.
+        // A restarted agent will find the stop request in the file and report the removal again.
         trace.log('warn', 'failed to remove the file of a deleted pod', { pod: uid, error: String(error) });
       });
     this.forget(uid);
@@ -267,7 +266,7 @@ export class Roster {
     if (this.entries.size === 0) this.onEmpty?.();
   }
 
-  /** Refuses a deposed sender; returns what was known before. */
+  /** Rejects a stale fence. Returns the previous record. */
   private checkFence(uid: string, fence: number): Seen | undefined {
     const known = this.seen.get(uid);
     if (known && fence < known.fence) {
@@ -280,7 +279,7 @@ export class Roster {
     return known;
   }
 
-  /** The newest stay; pods that are here are never forgotten. */
+  /** Records a fence. Above the limit, the oldest record of a pod that is no longer on this node is dropped. */
   private remember(uid: string, seen: Seen): void {
     this.seen.delete(uid);
     this.seen.set(uid, seen);

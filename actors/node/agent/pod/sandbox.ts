@@ -1,4 +1,4 @@
-// A pod's sandbox as the runtime is to make it: names, labels, network, namespaces, control group. Pure.
+// Builds the runtime configuration of a pod's sandbox: names, labels, network, namespaces and cgroup. Pure.
 
 import { isSidecar } from '../../../../schemas/pod/amounts.ts';
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
@@ -9,7 +9,7 @@ import { dnsOf } from './dns.ts';
 import { kernelHostname } from './hostname.ts';
 import { sysctlsOf } from './sysctls.ts';
 
-/** Folder of a pod's logs, relative to the agent's files. */
+/** The folder of a pod's logs, relative to the agent's private directory. */
 export function logFolderOf({ metadata }: Pod): string {
   return `logs/${metadata.namespace ?? 'default'}_${metadata.name}_${metadata.uid}`;
 }
@@ -18,7 +18,7 @@ export function cgroupOf(scope: NodeScope, uid: string): string {
   return `${scope.cgroupRoot}/pod${uid}`;
 }
 
-/** The labels by which an agent finds its pods again. */
+/** The labels by which the agent finds its pods in the runtime. */
 export function podLabels(
   scope: { cluster: string; node: string },
   { metadata }: Pod,
@@ -62,7 +62,7 @@ export function sandboxConfig(scope: NodeScope, pod: Pod, attempt: number, fence
     sysctls: sysctlsOf(spec),
     privileged: allContainersOf(spec).some((container) => container.securityContext?.privileged === true),
     runAsUser: security?.runAsUser,
-    // A runtime refuses a group without a user.
+    // Runtimes reject a group without a user.
     runAsGroup: security?.runAsUser === undefined ? undefined : security.runAsGroup,
     supplementalGroups: groupsOf(pod),
     runtimeHandler: spec.runtimeClassName,
@@ -75,7 +75,7 @@ export function groupsOf(pod: Pod): readonly number[] | undefined {
   return [...(security.supplementalGroups ?? []), security.fsGroup];
 }
 
-/** Where the node keeps the profiles that pods may name, relative to the agent's files. */
+/** The path of a Localhost seccomp profile, relative to the agent's private directory. */
 export function seccompPath(profile: string): string {
   return profile === '' ? 'seccomp' : `seccomp/${profile}`;
 }
@@ -90,7 +90,7 @@ export function seccompOf(
   return { type, path: scope.files.absolute(seccompPath(localhostProfile ?? '')) };
 }
 
-/** Sidecars serve as long as the pod does. */
+/** Includes sidecars, because they run as long as the pod. */
 function portMappings({ spec }: Pod): PortMapping[] {
   const mappings: PortMapping[] = [];
   const sidecars = (spec!.initContainers ?? []).filter(isSidecar);

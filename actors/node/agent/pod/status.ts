@@ -1,5 +1,5 @@
-// What users see of a pod on its node: a v1 PodStatus worked out the way kubelet does, from the pod's and its
-// containers' states. Pure: transition times come from the status before and the time given in.
+// Computes a v1 PodStatus from the states of the pod and container machines, as kubelet does. Pure: transition times
+// come from the previous status or from `now`.
 
 import { isSidecar } from '../../../../schemas/pod/amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
@@ -21,7 +21,7 @@ export interface PodView {
   readonly startedAt: number;
   readonly hostIP: string;
   readonly now: number;
-  /** The status worked out before this one. */
+  /** The previously computed status. */
   readonly before: PodStatus | undefined;
 }
 
@@ -65,7 +65,7 @@ export function podStatusOf(view: PodView): PodStatus {
   };
 }
 
-/** True when no container will be started any more. */
+/** True if no more containers will be started. */
 function isOver({ state }: PodView): boolean {
   return state.context.graceSeconds !== undefined || state.value === 'ended';
 }
@@ -76,7 +76,9 @@ function statusesOf(view: PodView, containers: readonly Container[], placeholder
   );
 }
 
-/** Kubelet's rules, in kubelet's order. A sidecar keeps a pod running and has no say in how it ended. */
+/**
+ * kubelet's rules, in the same order. A sidecar keeps a pod running but does not affect whether it succeeds or fails.
+ */
 function phaseOf(spec: PodSpec, { init, sidecars, main }: Statuses, over: boolean): Phase {
   const policy = spec.restartPolicy ?? 'Always';
   const pendingInit = init.filter((status) => endOf(status)?.exitCode !== 0);

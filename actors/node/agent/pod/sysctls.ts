@@ -1,5 +1,5 @@
-// Which kernel parameters a pod may set: those that Kubernetes calls safe, since each pod has its own and none harms
-// its neighbours. Pure.
+// Validates a pod's sysctls. Only Kubernetes' safe set is allowed, because those are namespaced and cannot affect other
+// pods. Pure.
 import type { PodSpec } from '../../../../schemas/pod/pod-spec.ts';
 import type { PodFailure } from './events.ts';
 
@@ -18,13 +18,13 @@ const SAFE = new Set([
   'net.ipv4.tcp_wmem',
 ]);
 
-/** By their names: a slash separates like a dot. */
+/** The pod's sysctls by name, with slash separators converted to dots. */
 export function sysctlsOf(spec: PodSpec): Record<string, string> {
   const entries = spec.securityContext?.sysctls ?? [];
   return Object.fromEntries(entries.map(({ name, value }) => [dotted(name), value]));
 }
 
-/** Why the node refuses the pod, in kubelet's words. */
+/** Returns kubelet's rejection if the pod sets a forbidden sysctl. */
 export function forbiddenSysctl(spec: PodSpec): PodFailure | undefined {
   const why = Object.keys(sysctlsOf(spec))
     .map((name) => problemOf(name, spec))
@@ -40,7 +40,7 @@ function problemOf(name: string, { hostNetwork, hostIPC }: PodSpec): string | un
   return undefined;
 }
 
-/** In a name whose first separator is a slash, slashes separate and dots belong to the parts. */
+/** If the first separator is a slash, slashes are the separators and dots are part of the components. */
 function dotted(name: string): string {
   const slash = name.indexOf('/');
   const dot = name.indexOf('.');

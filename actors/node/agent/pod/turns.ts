@@ -1,8 +1,11 @@
-// Whose turn it is when a pod's containers end, and by when: sidecars are the last to go, in reverse order. Pure.
+// The order and deadlines for stopping a pod's containers: sidecars stop last, in reverse order. Pure.
 import { LEAST_GRACE_SECONDS } from '../container/run.ts';
 import type { PodContext } from './events.ts';
 
-/** Whose turn it is to end: all but the sidecars, then each sidecar, the last one first, or all when it is late. */
+/**
+ * The containers to stop now: first all but the sidecars, then one sidecar at a time in reverse order. After the
+ * deadline, all remaining sidecars stop together.
+ */
 export function turnOf({ settings, live, endBy, at }: PodContext): readonly string[] {
   const others = live.filter((name) => !settings.sidecars.includes(name));
   if (others.length > 0 || at >= endBy) return others.length > 0 ? others : live;
@@ -10,13 +13,13 @@ export function turnOf({ settings, live, endBy, at }: PodContext): readonly stri
   return last === undefined ? [] : [last];
 }
 
-/** Who waits for its turn. Its hook does not. */
+/** The containers that are stopped later. Their preStop hooks start immediately. */
 export function waitingOf(context: PodContext): readonly string[] {
   const turn = turnOf(context);
   return context.live.filter((name) => !turn.includes(name));
 }
 
-/** Those who come late get a moment all the same, unless the pod is ended by force. */
+/** The deadline for the containers to stop now. Sidecars get a minimum grace period unless the pod is force-deleted. */
 export function turnBy({ settings, live, graceSeconds, endBy, at }: PodContext): number {
   const isForced = graceSeconds === 0;
   const isFirst = live.some((name) => !settings.sidecars.includes(name));

@@ -1,5 +1,5 @@
-// The containers of one pod in memory: makes a unit for each, started or adopted, and keeps their counts when the
-// sandbox they ran in is replaced. It passes events on and decides nothing.
+// The containers of one pod in memory. Creates a unit for each container that is started or adopted, forwards events to
+// it, and preserves restart counts when the sandbox is replaced.
 
 import { isSidecar } from '../../../../schemas/pod/amounts.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
@@ -12,16 +12,16 @@ import { containerOf, ephemeralOf, isInit, notStartedYet } from './containers.ts
 import type { FoundContainer } from './found.ts';
 import type { KeptPod } from './kept.ts';
 
-/** What the containers need of their pod. */
+/** The pod, as its containers see it. */
 export interface UnitsHome {
   readonly node: NodeScope;
   readonly kept: KeptPod;
-  /** No container is to be made any more. */
+  /** No more containers may be created. */
   readonly isOver: boolean;
   scopeOf(name: string): UnitScope;
-  /** It ended for good. */
+  /** Called when a container has terminated permanently. */
   ended(name: string, ok: boolean): void;
-  /** What is known of its health, at its start and when that turns. */
+  /** Called with a container's probe results when it starts and whenever they change. */
   takeHealth(container: Container, health: Health): void;
   containerId(id: string): void;
   changed(): void;
@@ -32,13 +32,13 @@ interface Before {
   readonly last: Observation | undefined;
 }
 
-/** States of a container that usually pass within milliseconds. */
+/** Container states that usually last only milliseconds. */
 const PASSING = new Set<unknown>(['idle', 'pulling', 'creating', 'starting', 'inspecting', 'stopping']);
 
 export class PodUnits {
   private readonly home: UnitsHome;
   private readonly units = new Map<string, ContainerUnit>();
-  /** Runs in sandboxes before this one. */
+  /** Restart counts and last runs from earlier sandboxes. */
   private readonly before = new Map<string, Before>();
   private found: ReadonlyMap<string, FoundContainer> = new Map();
 
@@ -58,7 +58,7 @@ export class PodUnits {
     return [...this.units.values()].some(({ state }) => PASSING.has(state.value));
   }
 
-  /** What users are shown of each; one whose sandbox is being replaced keeps its count. */
+  /** The state of each container for the pod's status. Restart counts are kept while the sandbox is replaced. */
   states(): Map<string, State<ContainerContext>> {
     const states = new Map<string, State<ContainerContext>>();
     for (const [name, before] of this.before) {
@@ -72,19 +72,19 @@ export class PodUnits {
     return states;
   }
 
-  /** What the runtime remembers, to be adopted when it is asked for. */
+  /** Records the containers found in the runtime. `start` adopts them later. */
   remember(found: ReadonlyMap<string, FoundContainer>, earlier: ReadonlyMap<string, Observation>): void {
     this.found = found;
     for (const [name, last] of earlier) this.count(name, last);
   }
 
-  /** What was remembered is not taken over: only its counts are. */
+  /** Discards the containers found in the runtime, keeping only their restart counts. */
   forgetFound(): void {
     for (const [name, { runs }] of this.found) this.count(name, runs.at(-1)!);
     this.found = new Map();
   }
 
-  /** Starts a container, or adopts the one that the runtime remembers. */
+  /** Starts a container, or adopts it if it was found in the runtime. */
   start(name: string): void {
     if (this.units.has(name)) return;
     const { kept, isOver } = this.home;
@@ -110,7 +110,7 @@ export class PodUnits {
     }
   }
 
-  /** `by`: epoch milliseconds by which they must have ended. */
+  /** `by` is the termination deadline in epoch milliseconds. */
   stop(names: readonly string[], by: number): void {
     const at = this.home.node.clock.now();
     for (const name of names) {
@@ -120,7 +120,7 @@ export class PodUnits {
     }
   }
 
-  /** Their turn to end has not come yet, but their hooks run already, as kubelet has it. */
+  /** Starts the preStop hooks of containers that are stopped later, as kubelet does. */
   prepareStop(names: readonly string[], by: number): void {
     const graceSeconds = secondsLeft(by, this.home.node.clock.now());
     for (const name of names) this.units.get(name)?.prepareStop(graceSeconds);
@@ -130,7 +130,7 @@ export class PodUnits {
     for (const unit of this.units.values()) if (unit.id === id) unit.send({ type: 'container.exited' });
   }
 
-  /** The sandbox is replaced: containers start anew, their counts go on. */
+  /** Drops all units before the sandbox is replaced. Restart counts carry over. */
   async forget(): Promise<void> {
     for (const unit of this.units.values()) {
       unit.stop();
@@ -143,7 +143,7 @@ export class PodUnits {
     this.found = new Map();
   }
 
-  /** The agent leaves them as they are. */
+  /** Stops managing the containers and leaves them running. */
   leave(): void {
     for (const unit of this.units.values()) unit.stop();
   }
@@ -179,7 +179,7 @@ export class PodUnits {
     this.before.set(name, { restarts: last.attempt + 1, last });
   }
 
-  /** An init container nobody remembers has ended well when one that comes after all of them was made. */
+  /** An init container that is missing from the runtime has succeeded if a regular container exists. */
   private isPassedInit(name: string): boolean {
     const { pod } = this.home.kept;
     if (!isInit(pod, name) || isSidecar(containerOf(pod, name))) return false;

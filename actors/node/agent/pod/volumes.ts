@@ -1,4 +1,4 @@
-// Ties a pod's volumes to its worker: what they hear of the pod, and what the pod's machine hears of them.
+// Connects a pod's volumes to its worker: gives them the pod, and forwards their events to the pod machine.
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Mount } from '../../ports/runtime.ts';
 import { PodVolumes } from '../volumes/pod-volumes.ts';
@@ -16,7 +16,7 @@ export function volumesOf(worker: PodWorker): PodVolumes {
   });
 }
 
-/** What a run of a container gets mounted. */
+/** Returns a function that resolves the volume mounts for a run of the container. */
 export function mountsFor(worker: PodWorker, container: Container) {
   return (attempt: number, env: ReadonlyMap<string, string>): Promise<Mount[]> =>
     worker.volumes.mountsOf({

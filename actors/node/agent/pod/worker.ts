@@ -1,5 +1,5 @@
-// One pod on this node: its machine in a cell, a cell for each of its containers, and what they share. It passes
-// events between them and says when something changed; it decides nothing.
+// The worker of one pod on this node: runs the pod machine and its container machines, routes events between them, and
+// reports changes. The machines make all decisions.
 
 import { sharedEnding } from '../../../../messaging/ending.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
@@ -27,12 +27,12 @@ import { PodUnits, type UnitsHome } from './units.ts';
 import { mountsFor, volumesOf } from './volumes.ts';
 
 export interface WorkerEvents {
-  /** `settled`: nothing is under way, so that this may be told at once. */
+  /** `settled` is true if no transition is in progress, so the status can be reported immediately. */
   changed(settled: boolean): void;
-  /** Its containers have ended for good: what it was promised is free. */
+  /** All containers have terminated permanently, so the pod's reservation can be released. */
   released(): void;
   gone(): void;
-  /** The runtime knows a container of this pod by `id`. */
+  /** The runtime has assigned `id` to a container of this pod. */
   containerId(id: string): void;
   sandboxId(id: string): void;
 }
@@ -47,9 +47,9 @@ export class PodWorker implements UnitsHome {
   private ending: AbortController | undefined;
   isOver: boolean;
   hasLeft = false;
-  /** It has terminated, and its containers and logs are removed. */
+  /** The pod has terminated, and its containers and logs are removed. */
   hasRemovedContainers = false;
-  /** It has terminated, and its sandbox and volumes are released. */
+  /** The pod has terminated, and its sandbox and volumes are released. */
   isReleased = false;
   private readonly units = new PodUnits(this);
   private readonly cell: Cell<PodContext>;
@@ -90,7 +90,7 @@ export class PodWorker implements UnitsHome {
     return this.pod.metadata.uid!;
   }
 
-  /** Aborted when the agent leaves the pod. Made when first asked for, since few pods need it. */
+  /** Aborted when the agent detaches from the pod. Created lazily, since few pods need it. */
   get signal(): AbortSignal {
     this.ending ??= sharedEnding();
     if (this.hasLeft) this.ending.abort();
@@ -126,7 +126,7 @@ export class PodWorker implements UnitsHome {
     this.send({ type: 'pod.updated' });
   }
 
-  /** Goes on with what the runtime remembers of this pod. */
+  /** Resumes the pod from its state in the runtime. */
   adopt(found: FoundPod): void {
     const containers = new Map(found.containers);
     for (const [name, runs] of Object.entries(this.kept.removedRuns ?? {})) {
@@ -135,7 +135,7 @@ export class PodWorker implements UnitsHome {
     this.units.remember(containers, found.earlier);
     for (const id of found.sandboxes) this.madeSandbox(id);
     const ready = found.ready || this.kept.ended !== undefined;
-    // What never restarts is not given a second sandbox once it has run in the first.
+    // With `restartPolicy: Never`, the sandbox is not replaced once a container has run in it.
     const mustReplace = !ready && (this.pod.spec?.restartPolicy !== 'Never' || found.containers.size === 0);
     this.isOver = this.kept.ended !== undefined || (!ready && !mustReplace);
     if (mustReplace) this.units.forgetFound();
@@ -147,7 +147,7 @@ export class PodWorker implements UnitsHome {
     if (this.kept.graceSeconds !== undefined) this.stop(this.kept.graceSeconds, this.kept.stopBy);
   }
 
-  /** `by`: when its containers must have ended, should that have been said before. */
+  /** `by` is the termination deadline from an earlier stop request, if any. */
   stop(graceSeconds: number, by?: number): void {
     const at = this.node.clock.now();
     const latest = at + graceSeconds * 1_000;
@@ -158,7 +158,7 @@ export class PodWorker implements UnitsHome {
     this.cell.send(event);
   }
 
-  /** The agent stops; the pod goes on. */
+  /** Stops managing the pod and leaves it running. Called when the agent stops. */
   leave(): void {
     this.hasLeft = true;
     this.ending?.abort();
@@ -195,7 +195,7 @@ export class PodWorker implements UnitsHome {
     this.units.stop([...names, ...(this.pod.spec!.ephemeralContainers ?? []).map(({ name }) => name)], by);
   }
 
-  /** The sandbox is replaced. */
+  /** Drops the containers before the sandbox is replaced. */
   forgetContainers(): Promise<void> {
     return this.units.forget();
   }
@@ -220,7 +220,7 @@ export class PodWorker implements UnitsHome {
     this.events.released();
   }
 
-  /** Remembers that the pod has ended, so that a restarted agent does not run it again. */
+  /** Stores that the pod has terminated, so that a restarted agent does not run it again. */
   async keepEnd(): Promise<void> {
     if (this.kept.ended) return;
     await this.keep({ ended: { failure: this.state.context.failure } });
@@ -230,7 +230,7 @@ export class PodWorker implements UnitsHome {
     return this.file.change(() => change);
   }
 
-  /** Nothing is known of the pod any more by an agent that comes anew. */
+  /** Removes the pod's checkpoint, so that a restarted agent does not adopt it. */
   forget(): Promise<void> {
     return this.file.remove();
   }
@@ -259,7 +259,7 @@ export class PodWorker implements UnitsHome {
     return this.before;
   }
 
-  /** Written down only where somebody would have to be asked to know it again. */
+  /** Results are only stored for containers with a startup probe, readiness probe or postStart hook. */
   takeHealth({ name, startupProbe, readinessProbe, lifecycle }: Container, health: Health): void {
     if (health.started) this.cell.send({ type: 'container.started', name });
     if (!startupProbe && !readinessProbe && !lifecycle?.postStart) return;

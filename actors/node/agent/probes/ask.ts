@@ -1,5 +1,5 @@
-// Asks a container once, in the way its probe says: a command in it, or a question over the network. Tells what came
-// back in kubelet's words; what it adds up to is the probe's machine's business.
+// Runs one probe of a container (exec, HTTP, TCP or gRPC) and returns the result with kubelet's messages. The probe
+// machine applies the thresholds.
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { HttpGetAction, Probe } from '../../../../schemas/pod/probe.ts';
@@ -8,12 +8,12 @@ import { runtimeErrorKind } from '../../ports/runtime.ts';
 import type { NodeScope } from '../scope.ts';
 import type { ProbeEvent } from './machine.ts';
 
-/** Whom to ask. */
+/** The container to probe. */
 export interface Respondent {
   readonly node: NodeScope;
   readonly container: Container;
   readonly containerId: string;
-  /** Of the pod; of the node when the pod uses its network. */
+  /** The pod's IP, or the node's IP if the pod uses the host network. */
   readonly address: string;
 }
 
@@ -68,7 +68,9 @@ async function askCommand(whom: Respondent, command: readonly string[], seconds:
   }
 }
 
-/** Runs a command in a container to its end; what it wrote, both ways together, is cut to the longest body. */
+/**
+ * Runs a command in a container until it exits. The combined stdout and stderr is truncated to the maximum body size.
+ */
 export async function runCommand(
   { node, containerId }: Pick<Respondent, 'node' | 'containerId'>,
   command: readonly string[],
@@ -79,7 +81,7 @@ export async function runCommand(
   return { exitCode: result.exitCode, output: whole.toString('utf8') };
 }
 
-/** The question that an action asks, or why it cannot be asked. */
+/** Builds the request for an httpGet action, or returns an error message. */
 export function httpQuestion(
   { container, address }: Pick<Respondent, 'container' | 'address'>,
   { host, port: given, path = '/', scheme = 'HTTP', httpHeaders = [] }: HttpGetAction,
@@ -92,7 +94,10 @@ export function httpQuestion(
   return { scheme, host: host || address, port, path: whole, headers, timeoutMs };
 }
 
-/** A port by number, by a number in text, or by the name of one of the container's own; otherwise why not. */
+/**
+ * Resolves a port given as a number, a numeric string or a container port name. Returns an error message if it is
+ * invalid.
+ */
 export function portOf(container: Container, port: number | string): number | string {
   const named = container.ports?.find(({ name }) => name !== undefined && name === port);
   const number = named?.containerPort ?? Number(port);

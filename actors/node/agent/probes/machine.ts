@@ -1,5 +1,5 @@
-// One probe of one run of a container: when it asks, and when its answers add up to a verdict. Never touches the world.
-// It speaks only when the verdict changes, so that a thousand good answers cost nothing but themselves.
+// The state machine of one probe for one run of a container: schedules the probe and applies the success and failure
+// thresholds. It performs no I/O, and only reports when the overall result changes.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { eventOf, ownEffect } from '../../../kernel/registry/machine-types.ts';
@@ -8,30 +8,30 @@ export type ProbeName = 'startup' | 'liveness' | 'readiness';
 
 export interface ProbeSettings {
   readonly name: ProbeName;
-  /** Until the first question. */
+  /** Delay before the first probe. */
   readonly delayMs: number;
   readonly periodMs: number;
-  /** Answers in a row that make a verdict. */
+  /** Consecutive results that change the overall result. */
   readonly successes: number;
   readonly failures: number;
 }
 
 export interface ProbeContext {
   readonly settings: ProbeSettings;
-  /** The last answer, and how often it came in a row. */
+  /** The last result, and how many times in a row it occurred. */
   readonly last?: boolean;
   readonly row: number;
-  /** Nothing is known of a startup probe; a container lives until its liveness probe says otherwise. */
+  /** The overall result. Initially undefined for a startup probe, and true for a liveness probe. */
   readonly verdict?: boolean;
-  /** A question is under way. */
+  /** A probe is in flight. */
   readonly isAsking: boolean;
-  /** The period was over before the answer came. */
+  /** The period elapsed before the result arrived. */
   readonly isLate: boolean;
 }
 
 export type ProbeEvent =
   | { type: 'probe.answered'; ok: boolean; output: string }
-  /** Nobody knows: it was not the container that failed. */
+  /** The result is unknown, because the probe itself could not run. */
   | { type: 'probe.failed'; output: string }
   | { type: 'effect.failed'; message: string };
 
@@ -40,14 +40,14 @@ interface Judgement {
   readonly verdict: boolean | undefined;
 }
 
-/** Pure: what one more answer makes of those before it. */
+/** Applies one more result to the thresholds. Pure. */
 export function judge({ settings, last, row, verdict }: ProbeContext, ok: boolean): Judgement {
   const next = ok === last ? row + 1 : 1;
   const enough = next >= (ok ? settings.successes : settings.failures);
   return { row: next, verdict: enough ? ok : verdict };
 }
 
-/** A startup probe is over with its verdict, a liveness probe with a bad one. */
+/** A startup probe is finished once it has an overall result, and a liveness probe once it has failed. */
 function endsWith({ settings }: ProbeContext, verdict: boolean | undefined): boolean {
   if (settings.name === 'startup') return verdict !== undefined;
   return settings.name === 'liveness' && verdict === false;

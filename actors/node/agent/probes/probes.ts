@@ -1,5 +1,5 @@
-// The probes of one container in memory: those of its current run, each in a cell of its own. While a startup probe has
-// no verdict nothing else is asked. It passes verdicts on and decides nothing; an agent that stops leaves no timer.
+// Runs the probes of a container's current run, each with its own machine, and forwards their results. Liveness and
+// readiness probes wait until the startup probe has succeeded. `stop` cancels all timers.
 import type { AnyEventObject } from 'xstate';
 import { hashOf } from '../../../../messaging/identity.ts';
 import type { Probe } from '../../../../schemas/pod/probe.ts';
@@ -10,14 +10,14 @@ import { leftOf } from '../time-left.ts';
 import { askContainer, type Respondent } from './ask.ts';
 import type { ProbeContext, ProbeName } from './machine.ts';
 
-/** A run of a container that is to be asked. */
+/** The run of a container to probe. */
 export interface Watched {
   readonly id: string;
   readonly startedAt: number;
-  /** Its startup probe has succeeded, or it has none. */
+  /** The startup probe has succeeded, or there is none. */
   readonly started: boolean;
   readonly ready: boolean;
-  /** An agent that came back finds many at once: they are asked one after another within a period. */
+  /** A restarted agent adopts many containers at once, so their first probes are spread over one period. */
   readonly isAdopted: boolean;
 }
 
@@ -38,7 +38,7 @@ export class Probes {
     this.options = options;
   }
 
-  /** Asks this run from now on. The same may be said again. */
+  /** Starts probing this run. Idempotent. */
   watch(run: Watched): void {
     if (run.id !== this.id) this.stop();
     this.id = run.id;

@@ -1,5 +1,4 @@
-// What a machine is, for its Node object: processors, memory, versions, addresses, and the ranges of addresses
-// it already has routes for. Reads only.
+// Reads a machine's properties for its Node object: CPUs, memory, versions, addresses and routed CIDRs.
 import { readFile } from 'node:fs/promises';
 import { arch, availableParallelism, hostname, networkInterfaces, release, totalmem } from 'node:os';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -8,20 +7,20 @@ import type { NodeInfo } from '../registration/registration.ts';
 import type { NodeCapacity } from '../resources/promises.ts';
 import type { MachineUse } from '../resources/usage.ts';
 
-/** As many as Kubernetes puts on a node. */
+/** The Kubernetes default for pods per node. */
 export const MOST_PODS = 110;
 
 export interface MachineFacts {
   readonly hostname: string;
   readonly info: Partial<NodeInfo>;
   readonly capacity: NodeCapacity;
-  /** The address other machines reach this one by; loopback when it has no other. */
+  /** The address at which other machines reach this one, or loopback if there is none. */
   readonly address: string;
 }
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64', arm: 'arm' };
 
-/** `nodeIp`: the address to take, of those that it has. Errors: `SETUP` when it has no such. */
+/** `nodeIp` selects one of the machine's addresses. Errors: `SETUP` if the machine does not have it. */
 export async function machineFacts(nodeIp?: string): Promise<MachineFacts> {
   const problem = nodeIp === undefined ? undefined : nodeIpProblem(nodeIp);
   if (problem) throw new TroupeError('SETUP', `node IP: "${nodeIp}" ${problem}`);
@@ -41,16 +40,16 @@ export async function machineFacts(nodeIp?: string): Promise<MachineFacts> {
   };
 }
 
-/** Ticks of a processor in a second, as the kernel tells them to programs: the same on every Linux. */
+/** Clock ticks per second in /proc (USER_HZ), the same on every Linux. */
 const TICKS = 100;
 
-/** Counters of this machine; undefined where /proc does not tell. */
+/** The machine's CPU and memory usage, or undefined if /proc does not report it. */
 export async function machineUse(): Promise<MachineUse | undefined> {
   const [stat, memory] = await Promise.all([textOf('/proc/stat'), textOf('/proc/meminfo')]);
   return machineUseOf(stat, memory);
 }
 
-/** From the texts of /proc/stat and /proc/meminfo. */
+/** Parses the contents of /proc/stat and /proc/meminfo. */
 export function machineUseOf(stat: string, memory: string): MachineUse | undefined {
   const [user, nice, system, , , irq, softirq, steal] = (/^cpu +(.*)$/m.exec(stat)?.[1] ?? '')
     .split(' ')
@@ -74,7 +73,7 @@ export interface Route {
   readonly metric?: number;
 }
 
-/** By which routes of our own are known: they do not count. */
+/** Identifies Troupe's own routes, which are ignored. */
 export interface OwnRoutes {
   readonly links: readonly string[];
   readonly metric: number;
@@ -105,7 +104,7 @@ export async function ipv4Routes(): Promise<Route[]> {
   }
 }
 
-/** Why other machines cannot reach this one by the address; undefined when nothing speaks against it. */
+/** Why the address cannot be the node IP, or undefined if it can. */
 export function nodeIpProblem(address: string): string | undefined {
   const all = Object.values(networkInterfaces()).flatMap((addresses = []) => addresses);
   const own = all.filter((one) => one.family === 'IPv4' && !one.address.startsWith('127.'));
@@ -114,7 +113,7 @@ export function nodeIpProblem(address: string): string | undefined {
   return `not found in the host's network interfaces: it has ${list || 'no IPv4 address'}`;
 }
 
-/** That of the interface with the default route, else the first that is not loopback. */
+/** The address of the interface with the default route, or else the first non-loopback address. */
 function addressOf(routes: readonly Route[]): string {
   const all = networkInterfaces();
   const outward = routes.find(({ dst }) => dst === 'default');

@@ -1,5 +1,5 @@
-// Takes a real node off its machine: its pods and containerd, or its pods in somebody else's containerd, then
-// the pod network and the control groups. Works from any state and any number of times.
+// Removes a real node from its machine: its pods and private containerd (or only its pods, in an existing containerd),
+// then the pod network and cgroups. Idempotent, and works from any state.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
@@ -19,19 +19,19 @@ import { type KeptPod, readAllKept } from '../pod/kept.ts';
 import { LABEL } from '../scope.ts';
 import { takeOffVolumes } from '../storage/take-off.ts';
 
-/** What a container gets at most to end by itself when its whole node goes. */
+/** Maximum grace period of a container when its node is removed. */
 const MOST_GRACE_SECONDS = 5;
-/** What a step with a volume may take then. */
+/** Timeout of each volume operation during removal. */
 const UNMOUNT_MS = 10_000;
 
 export interface RealNodePlace {
-  /** The agent's directory, with containerd's and the pod network's below it. */
+  /** The agent's directory. It contains those of containerd and the pod network. */
   readonly directory: string;
   readonly cluster: string;
   readonly node: string;
   readonly bridge: string;
   readonly cgroupRoot: string;
-  /** An existing containerd's socket; absent: a private one below `directory`. */
+  /** The socket of an existing containerd. If absent, a private containerd runs in `directory`. */
   readonly criSocket?: string;
 }
 
@@ -41,7 +41,7 @@ export interface RemovalOptions extends RealNodePlace {
   readonly log?: (line: string) => void;
 }
 
-/** The parts of a node's directory. */
+/** The subdirectories of a node's directory. */
 export function realNodePaths(directory: string) {
   return {
     containerd: join(directory, 'containerd'),
@@ -53,7 +53,7 @@ export function realNodePaths(directory: string) {
   };
 }
 
-/** Idempotent. What the agent keeps stays, with what persistent volumes hold; containers and addresses go. */
+/** Idempotent. Removes containers and addresses, but keeps the agent's files and the data of persistent volumes. */
 export async function removeRealNode(options: RemovalOptions): Promise<void> {
   const { directory, bridge, cgroupRoot, criSocket, clock, log } = options;
   const paths = realNodePaths(directory);
@@ -70,7 +70,7 @@ export async function removeRealNode(options: RemovalOptions): Promise<void> {
   await removeMounts(options);
 }
 
-/** In good order, as far as that goes; what is left then is mounted no more all the same. */
+/** Unpublishes volumes gracefully where possible, then unmounts whatever remains. */
 async function removeMounts({ directory, clock, log }: RemovalOptions): Promise<void> {
   const paths = realNodePaths(directory);
   if (existsSync(paths.volumes) && existsSync(paths.files)) {
@@ -90,12 +90,12 @@ async function removeMounts({ directory, clock, log }: RemovalOptions): Promise<
   await freeDevices(directory);
 }
 
-/** The volumes that were made on this machine and hold something, whoever had them. */
+/** The non-empty volumes that were provisioned on this machine. */
 export function persistentVolumes(directory: string): string[] {
   return madeVolumes(realNodePaths(directory).persistent);
 }
 
-/** Lets what runs end in good order, for a short while. Where no runtime answers, what comes after does it by force. */
+/** Stops running containers with a short grace period. If the runtime is unavailable, later steps kill them. */
 async function endContainers(options: RemovalOptions): Promise<void> {
   const { directory, cluster, node, criSocket, clock } = options;
   const runtime = connectCri({
@@ -109,7 +109,7 @@ async function endContainers(options: RemovalOptions): Promise<void> {
     const stop = ({ id, labels }: Container) => runtime.stopContainer(id, graceOf(labels[LABEL.podUid]));
     await Promise.allSettled(containers.map(stop));
   } catch {
-    // Nobody answers.
+    // The runtime is unavailable.
   } finally {
     runtime.close();
   }
@@ -119,7 +119,7 @@ async function keptPods(files: string): Promise<KeptPod[]> {
   return existsSync(files) ? (await readAllKept(await openFiles(files))).kept : [];
 }
 
-/** Seconds for the containers of a pod, by its uid: no more than it asks for. Exported for its spec. */
+/** The grace period in seconds by pod UID, capped at the pod's own. Exported for its spec. */
 export function gracesIn(kept: readonly Pick<KeptPod, 'pod'>[]): (uid: string | undefined) => number {
   const asked = new Map(
     kept.map(({ pod }) => [pod.metadata.uid, pod.spec?.terminationGracePeriodSeconds] as const),
@@ -127,7 +127,7 @@ export function gracesIn(kept: readonly Pick<KeptPod, 'pod'>[]): (uid: string | 
   return (uid) => Math.min(asked.get(uid) ?? MOST_GRACE_SECONDS, MOST_GRACE_SECONDS);
 }
 
-/** Only pods that bear this cluster's and this node's labels. */
+/** Removes only the pods that have this cluster's and this node's labels. */
 async function removeForeignPods(
   socket: string,
   { cluster, node, clock, log }: RemovalOptions,

@@ -1,10 +1,10 @@
-// The machine's own resolver settings, read anew for each pod. Behind a resolver on loopback, which no pod could reach,
-// the servers that it asks are taken instead. Reads only.
+// Reads the machine's resolver settings for each new pod. Pods cannot reach a resolver on loopback, so its upstream
+// servers are used instead.
 import { readFileSync } from 'node:fs';
 import { type PodDns, parseResolvConf } from '../pod/dns.ts';
 
 const OWN = '/etc/resolv.conf';
-/** Where systemd-resolved writes whom it asks. */
+/** The file in which systemd-resolved lists its upstream servers. */
 const BEHIND = '/run/systemd/resolve/resolv.conf';
 
 export function machineDns(): PodDns {
@@ -18,7 +18,7 @@ function read(path: string): PodDns {
   try {
     return parseResolvConf(readFileSync(path, 'utf8'));
   } catch {
-    // A machine without one resolves by /etc/hosts alone; so do its pods.
+    // Without this file, the machine and its pods resolve names from /etc/hosts only.
     return parseResolvConf('');
   }
 }

@@ -1,6 +1,6 @@
-// Puts a real node together: containerd of its own or somebody else's, CNI, masquerading, the agent. A
-// containerd that dies is started again beside its living containers. It ends nothing that runs unless it is
-// told to drain, so that the next agent adopts it all; what takes a node off the machine is real-removal.ts.
+// Assembles a real node: a private or existing containerd, CNI, masquerading and the agent. A private containerd that
+// exits is restarted while its containers keep running. Stopping the node leaves pods running for the next agent to
+// adopt, unless `drain` is set. real-removal.ts removes a node from the machine.
 
 import { realpathSync } from 'node:fs';
 import { sharedEnding } from '../../../../messaging/ending.ts';
@@ -54,7 +54,7 @@ import { machineDns } from './real-resolver.ts';
 
 const FIRST_RESTART_MS = 100;
 const MOST_RESTART_MS = 10_000;
-/** containerd reads a new network configuration within milliseconds. */
+/** A generous timeout: containerd loads a new network configuration within milliseconds. */
 const NETWORK_MS = 10_000;
 const LOOK_MS = 20;
 
@@ -64,20 +64,20 @@ export interface RealNodeOptions extends RealNodePlace {
   readonly shards: number;
   /** The cluster's pod network. Default: `10.244.0.0/16`. */
   readonly podNetwork?: string;
-  /** Shown as the kubelet's version. */
+  /** Reported as the kubelet version. */
   readonly version: string;
-  /** Which of the machine's addresses is its InternalIP; default: that of the default route. */
+  /** The machine's address to use as the InternalIP. Default: the address of the default route. */
   readonly nodeIp?: string;
-  /** What it says that it has; default: what the machine has. */
+  /** The capacity to report. Default: the machine's. */
   readonly capacity?: Pick<NodeCapacity, 'cpuMillis' | 'memoryBytes'>;
   readonly registryMirrors?: Readonly<Record<string, string>>;
-  /** How full the disk of images may get. */
+  /** Disk usage thresholds for image garbage collection. */
   readonly imageThresholds?: ImageThresholds;
-  /** When the machine has too little left. */
+  /** Hard eviction thresholds. */
   readonly evictionHard?: readonly Threshold[];
-  /** What of the machine is for others than pods. */
+  /** Resources reserved for processes other than pods. */
   readonly reserved?: Reserved;
-  /** What leads the packets of Services. Default: ip_vs where the kernel has it, else nftables. */
+  /** The Service proxy backend. Default: IPVS if the kernel supports it, otherwise nftables. */
   readonly proxy?: ProxyChoice;
   readonly note?: Note;
   readonly limits?: Partial<AgentLimits>;
@@ -85,17 +85,17 @@ export interface RealNodeOptions extends RealNodePlace {
 
 export interface RealNode {
   readonly agent: Agent;
-  /** Without `drain` containers and containerd go on. */
+  /** Without `drain`, containers and containerd keep running. */
   stop(options: { drain: boolean }): Promise<void>;
 }
 
-/** Resolves when the runtime answers and the agent is at work; {@link Agent.ready} tells more. Errors: `SETUP`. */
+/** Resolves when the runtime is available and the agent has started; see also {@link Agent.ready}. Errors: `SETUP`. */
 export async function startRealNode(options: RealNodeOptions): Promise<RealNode> {
   const ending = sharedEnding();
   try {
     return await startUntil(ending, options);
   } catch (error) {
-    // What goes on by itself would keep a process alive that has nothing else to do, and nobody would start it again.
+    // Background tasks would keep the failed process alive, so its supervisor would never restart it.
     ending.abort();
     throw error;
   }
@@ -105,7 +105,7 @@ async function startUntil(ending: AbortController, options: RealNodeOptions): Pr
   const { world, directory, bridge, cluster, node, shards, note, limits, cgroupRoot, criSocket } = options;
   const { clock } = world;
   const paths = realNodePaths(directory);
-  // Before containerd: its mount namespace is made from what is mounted then.
+  // Must precede containerd, whose mount namespace is copied from the mounts that exist when it starts.
   const disk = await openDisk(options);
   const { signal } = ending;
   signal.addEventListener('abort', () => disk.storage.close());
@@ -121,7 +121,7 @@ async function startUntil(ending: AbortController, options: RealNodeOptions): Pr
   const capacity = await roomOn({ facts, levels, cgroups, cgroupRoot, reserved: options.reserved });
   const network = networkOf(options, facts);
   const led = network && (await leading(network, facts, options, signal));
-  // Held until the bridge has the range, which others see from then on.
+  // The lock is held until the bridge has its pod CIDR, which other nodes on this machine can then see.
   const turn = network && (await takeTurn({ clock, trace: world.trace }));
   const agent = await startAgent({
     world,
@@ -167,7 +167,7 @@ async function startUntil(ending: AbortController, options: RealNodeOptions): Pr
   };
 }
 
-/** A private containerd always uses the cgroupfs driver; an existing runtime is asked for its driver. */
+/** A private containerd always uses the cgroupfs driver. An existing runtime is queried for its driver. */
 async function openRuntime(
   socket: string,
   { criSocket, world: { clock } }: RealNodeOptions,
@@ -179,7 +179,7 @@ async function openRuntime(
   return { runtime: isPrivate ? endingLostSandboxes(cri, socket) : cri, cgroups: podCgroups() };
 }
 
-/** What the agent has on the machine's disk. */
+/** Opens the agent's files, volumes and persistent storage. */
 async function openDisk({ directory, criSocket, world: { clock, trace } }: RealNodeOptions) {
   const paths = realNodePaths(directory);
   const files = await openFiles(paths.files);
@@ -191,7 +191,7 @@ async function openDisk({ directory, criSocket, world: { clock, trace } }: RealN
   return { files, volumes, storage, mountsTokens };
 }
 
-/** Undefined: an existing containerd has a network of its own. */
+/** Returns undefined for an existing containerd, which has its own network. */
 function networkOf(
   { criSocket, directory, bridge, cluster, podNetwork }: RealNodeOptions,
   { address }: MachineFacts,
@@ -206,7 +206,9 @@ function networkOf(
   });
 }
 
-/** Without a network of ours no address is the node's and its pods' alone, and packets are led by whoever made it. */
+/**
+ * The network drivers of a node with a Troupe-managed pod network. With any other network, its provider routes packets.
+ */
 async function leading(
   network: RealPodNetwork,
   { address }: MachineFacts,
@@ -232,7 +234,7 @@ async function leading(
   return { parts, leader };
 }
 
-/** What asks containers over the network. */
+/** The drivers that send probes and requests to containers. */
 function askers(clock: Clock) {
   return { prober: realProber(clock), requests: realRequests(clock) };
 }
@@ -241,7 +243,7 @@ function logOf({ trace }: World): (line: string) => void {
   return (line) => trace.log('info', line);
 }
 
-/** What the machine is, and what it claims to have. */
+/** The machine's properties, with the capacity overrides applied. */
 async function factsOf({ capacity, nodeIp }: RealNodeOptions): Promise<MachineFacts> {
   const facts = await machineFacts(nodeIp);
   return { ...facts, capacity: { ...facts.capacity, ...capacity } };
@@ -251,7 +253,9 @@ async function capacityOf(levels: MachineLevels, signal: Signal): Promise<number
   return (await levels.read())[signal]?.capacity;
 }
 
-/** What the machine has; pods are held to what is not reserved. Errors: `SETUP` when more is reserved than there is. */
+/**
+ * Returns the machine's capacity, and limits pods to the unreserved part. Errors: `SETUP` if reservations exceed it.
+ */
 async function roomOn(options: {
   readonly facts: MachineFacts;
   readonly levels: MachineLevels;
@@ -273,7 +277,9 @@ async function foreignCidrs(bridge: string): Promise<string[]> {
   return routedCidrs(await ipv4Routes(), own);
 }
 
-/** Several nodes fit on one machine: each has a bridge of its own. A machine without an id is told by its files. */
+/**
+ * Includes the bridge, since a machine can run several nodes. Without a machine ID, the agent uses one from its files.
+ */
 function identityOf({ info }: MachineFacts, bridge: string): MachineIdentity {
   const { machineID, bootID } = info;
   return { ...(machineID && { id: `${machineID}/${bridge}` }), boot: bootID };
@@ -284,7 +290,7 @@ interface Kept {
   release(): void;
 }
 
-/** A containerd that is started again, with growing delay, whenever it ends before `signal` is aborted. */
+/** Starts containerd, and restarts it with back-off whenever it exits before `signal` is aborted. */
 async function keptContainerd(options: RealNodeOptions, signal: AbortSignal): Promise<Kept> {
   const { world, directory, registryMirrors } = options;
   const { clock, trace } = world;

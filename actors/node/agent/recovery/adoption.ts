@@ -1,5 +1,6 @@
-// After a crash of the agent: what it kept on disk and what the runtime remembers, put together again. Nothing that
-// runs is touched. What neither explains is only named here; whether it goes is decided when the API has answered.
+// Adopts pods after an agent restart by matching the stored pod files with the runtime's sandboxes and containers.
+// Running containers are not disturbed. Orphans are only listed here; the agent removes them after it has checked with
+// the API.
 
 import { type Container, runtimeErrorKind, type Sandbox } from '../../ports/runtime.ts';
 import { observed } from '../container/effects.ts';
@@ -11,13 +12,13 @@ import type { Roster } from '../pod/roster.ts';
 import { ANNOTATION, LABEL, type NodeScope } from '../scope.ts';
 import { POD_FOLDERS } from '../volumes/sources.ts';
 
-/** What the runtime has of this node, by uid of the pod. */
+/** This node's sandboxes, containers and volumes, by pod UID. */
 export interface Remembered {
   readonly sandboxes: Map<string, Sandbox[]>;
   readonly containers: Map<string, Container[]>;
-  /** Every container in those sandboxes, whoever made it. */
+  /** Every container in these sandboxes, including those that the agent did not create. */
   readonly inSandboxes: readonly Container[];
-  /** Uids of pods that have volumes. */
+  /** UIDs of the pods that have volumes. */
   readonly volumes: ReadonlySet<string>;
 }
 
@@ -41,7 +42,7 @@ export async function remembered(node: NodeScope): Promise<Remembered> {
   };
 }
 
-/** Adopts every pod that the disk explains; returns how many. */
+/** Adopts every pod that has a stored pod file. Returns their number. */
 export async function adoptAll(node: NodeScope, roster: Roster): Promise<number> {
   await node.storage.open();
   const { kept, broken } = await readAllKept(node.files);
@@ -53,7 +54,7 @@ export async function adoptAll(node: NodeScope, roster: Roster): Promise<number>
   return kept.length;
 }
 
-/** What the runtime remembers of one pod, or undefined when it has no sandbox. */
+/** The runtime state of one pod, or undefined if the pod has no sandbox. */
 export async function foundPod(node: NodeScope, all: Remembered, uid: string): Promise<FoundPod | undefined> {
   const sandboxes = all.sandboxes.get(uid) ?? [];
   const newest = sandboxes.at(-1);
@@ -80,7 +81,7 @@ export async function foundPod(node: NodeScope, all: Remembered, uid: string): P
   };
 }
 
-/** The last run of each container in sandboxes before the newest. */
+/** The last run of each container in the pod's older sandboxes. */
 async function earlierRuns(node: NodeScope, all: Remembered, uid: string, newestId: string) {
   const runs = new Map<string, Observation>();
   for (const container of all.containers.get(uid) ?? []) {
@@ -91,7 +92,7 @@ async function earlierRuns(node: NodeScope, all: Remembered, uid: string, newest
   return runs;
 }
 
-/** Undefined when it was removed since it was listed. */
+/** Returns undefined if the container was removed after it was listed. */
 async function runOf(node: NodeScope, { id }: Container): Promise<Observation | undefined> {
   try {
     return await observed(node, await node.runtime.call((runtime) => runtime.containerStatus(id)));

@@ -1,8 +1,7 @@
-// Removes containers, sandboxes and volumes of this node that no file explains: their pod was deleted while the agent
-// was away, or its file was lost. Nothing is removed before the API has answered which pods belong here; a pod that
-// does, and whose file was lost, is taken over from what the API holds of it. A pod that belongs here and of which
-// nothing is left, since the disk was lost or another machine has the node's name now, is told to its actor as gone:
-// it orders the pod anew.
+// Removes this node's containers, sandboxes and volumes that have no pod file, because the pod was deleted while the
+// agent was down or the file was lost. Nothing is removed until the API has listed the pods bound to this node. A bound
+// pod whose file was lost is adopted from its API object. A bound pod with no local state at all (after a lost disk or
+// a replaced machine) is reported as gone, so that its actor requests it again.
 
 import type { ActorId } from '../../../../messaging/identity.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
@@ -27,12 +26,12 @@ export class Orphans {
   private readonly roster: Roster;
   private isUnderWay = false;
   private newest: Remembered | undefined;
-  /** Pods are missed only from before this agent began, or the machine became the node. */
+  /** Missing pods are only reported once after the agent starts or the machine acquires the node name. */
   private hasMissed = false;
 
   private readonly isNode: () => boolean;
 
-  /** `isNode`: false while another machine is the node, and nothing is to be said or taken over. */
+  /** `isNode` returns false while another machine holds the node name. Nothing is reported or adopted then. */
   constructor(node: NodeScope, wire: Wire, roster: Roster, isNode: () => boolean) {
     this.node = node;
     this.wire = wire;
@@ -40,13 +39,13 @@ export class Orphans {
     this.isNode = isNode;
   }
 
-  /** This machine has just become the node: looks for what should be here. */
+  /** Reconciles and reports missing pods again. Called when this machine acquires the node name. */
   lookAnew(all: Remembered): void {
     this.hasMissed = false;
     this.look(all);
   }
 
-  /** Looks through what the runtime has; the newest list counts when one is being looked through already. */
+  /** Reconciles a runtime listing. If a pass is in progress, only the newest listing is processed after it. */
   look(all: Remembered): void {
     this.newest = all;
     if (this.isUnderWay) return;
@@ -86,7 +85,7 @@ export class Orphans {
     }
   }
 
-  /** Its actor may have heard of a later time from the machine that was here before: then a moment after that. */
+  /** The actor may have a higher counter from the previous machine. The report is then resent with the next counter. */
   private async tellGone(id: ActorId, uid: string): Promise<void> {
     const { node, clock } = this.node;
     const report = {
@@ -112,7 +111,7 @@ export class Orphans {
     return [...uids].filter((uid) => !this.roster.worker(uid));
   }
 
-  /** The pods that the API says are bound here, by uid; asks for as long as it takes. */
+  /** The pods that are bound to this node, by UID. Retries until the API replies. */
   private async pods(): Promise<ReadonlyMap<string, Pod> | undefined> {
     const { clock, limits, signal, node } = this.node;
     for (let attempt = 0; !signal.aborted; attempt += 1) {
@@ -125,7 +124,7 @@ export class Orphans {
     return undefined;
   }
 
-  /** All pages, or nothing: a pod on a page not read would be taken for an orphan. */
+  /** Reads all pages or fails, because a pod on an unread page would be treated as an orphan. */
   private async listed(fieldSelector: string): Promise<ReadonlyMap<string, Pod>> {
     const id = { plural: 'pods', namespace: '', name: '' };
     const pods = new Map<string, Pod>();

@@ -1,6 +1,6 @@
-// Removes containers that somebody else made in a sandbox of ours, and runs of our own that were forgotten there.
-// One is removed only when it is unexplained for as long as lies between two looks: between a container's creation and
-// the answer that tells its id, it is unexplained, too. Whole pods that nobody explains are the business of orphans.ts.
+// Removes unknown containers from the agent's sandboxes: those that another program created, and forgotten runs of its
+// own. A container must stay unknown for a full relist interval, because a new one is also unknown until the create
+// call returns its ID. orphans.ts removes whole pods.
 
 import type { Roster } from '../pod/roster.ts';
 import type { NodeScope } from '../scope.ts';
@@ -9,7 +9,7 @@ import type { Remembered } from './adoption.ts';
 export class Strays {
   private readonly node: NodeScope;
   private readonly roster: Roster;
-  /** Since when each was found unexplained at every look; monotonic milliseconds. */
+  /** Monotonic time since which each container has been continuously unknown, in milliseconds. */
   private suspected: ReadonlyMap<string, number> = new Map();
 
   constructor(node: NodeScope, roster: Roster) {
@@ -17,7 +17,7 @@ export class Strays {
     this.roster = roster;
   }
 
-  /** `all`: what the runtime has now. */
+  /** `all` is the runtime's current state. */
   async look(all: Remembered): Promise<void> {
     const { clock, limits, trace, runtime } = this.node;
     const now = clock.monotonic();

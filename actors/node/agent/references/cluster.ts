@@ -1,6 +1,6 @@
-// References over the agent's wire: an object is read by the API's `get`; what is followed is looked at anew when one
-// of its facts arrives, and, since facts may be lost, every half minute or so and after each reconnection. However many
-// follow one object, it has one subscription and one timer, which end with the last of them. Nothing is kept on disk.
+// Implements `References` over the NATS API. Objects are read with `get`. A watched object is rechecked when one of its
+// facts arrives and, because facts can be lost, about every 30 seconds and after each reconnect. All watchers of an
+// object share one subscription and one timer. Nothing is stored on disk.
 import { keyOf } from '../../../../messaging/identity.ts';
 import type { Bus, Clock, Random, Subscription, Timer } from '../../../../messaging/ports.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
@@ -9,7 +9,7 @@ import type { Reference, References } from '../../ports/references.ts';
 import type { Wire } from '../api/wire.ts';
 import type { AgentLimits } from '../limits.ts';
 
-/** What a deleted or missing object has in the place of a version. */
+/** The version of a deleted or missing object. */
 const NONE = '';
 
 interface Followed {
@@ -17,11 +17,11 @@ interface Followed {
   readonly followers: Set<() => void>;
   readonly subscription: Subscription;
   timer: Timer | undefined;
-  /** The version that was given out last; undefined while nobody has asked since everybody was told to. */
+  /** The version last returned. Undefined if no read has happened since the watchers were notified. */
   version: string | undefined;
-  /** An object that never changes is asked for once; a fact of its end makes it asked for again. */
+  /** An immutable object is fetched once, and again only after a fact such as its deletion. */
   immutable: KubeObject | undefined;
-  /** Facts heard: what was asked before one arrived may be older than it. */
+  /** Counts received facts, to detect a read that may be older than the latest one. */
   facts: number;
 }
 
@@ -56,7 +56,7 @@ export class ClusterReferences implements References {
 
   follow(reference: Reference, changed: () => void): () => void {
     const followed = this.followed.get(keyOf(reference)) ?? this.begin(reference);
-    // A function of its own, so that one that is handed in twice ends once.
+    // Wraps the callback, so that registering it twice gives two independent watches.
     const follower = () => changed();
     followed.followers.add(follower);
     return () => {
@@ -64,7 +64,7 @@ export class ClusterReferences implements References {
     };
   }
 
-  /** The way to the cluster is open again: what is followed is looked at, spread over a little while. */
+  /** Refreshes all watched objects after a reconnect, with random delays. */
   hurry(): void {
     const { random, limits } = this.options;
     for (const followed of this.followed.values()) this.arm(followed, random.below(limits.reconnectSpreadMs));
@@ -117,7 +117,7 @@ export class ClusterReferences implements References {
     tell(followed);
   }
 
-  /** An answer has come: everybody hears of it when it is not the version that was given out before. */
+  /** Records a fetched object, and notifies the watchers if its version has changed. */
   private saw(followed: Followed, object: KubeObject | undefined, facts: number): void {
     const version = object?.metadata.resourceVersion ?? NONE;
     const before = followed.version;
@@ -134,12 +134,12 @@ export class ClusterReferences implements References {
       const object = await this.ask(followed.reference);
       if (followed.followers.size > 0) this.saw(followed, object, facts);
     } catch {
-      // The cluster is away; what is known stays true until it is back.
+      // The cluster is unreachable. The last known version stays valid.
     }
     if (followed.followers.size > 0 && !followed.timer) this.armUsual(followed);
   }
 
-  /** Half of the usual time up to one and a half, so that nodes do not ask in step. */
+  /** Adds 50% jitter, so that nodes do not refresh at the same time. */
   private armUsual(followed: Followed): void {
     const { random, limits } = this.options;
     this.arm(followed, limits.referenceMs / 2 + random.below(limits.referenceMs));

@@ -1,5 +1,5 @@
-// The ConfigMaps and Secrets of one pod, as they were read last: a container that has to be started again while the
-// cluster cannot be asked gets what it was given before. They are kept in memory alone, and gone with the pod.
+// Caches the ConfigMaps and Secrets of one pod, so that a container can restart with its previous values while the
+// cluster is unreachable. The cache is in memory only and is dropped with the pod.
 import { keyOf } from '../../../../messaging/identity.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
@@ -13,7 +13,10 @@ export class RememberedReferences {
     this.references = references;
   }
 
-  /** The object as it is now, or, when nobody answers, as it was. Rejects like {@link References.get} if never read. */
+  /**
+   * The current object, or the cached one if the cluster is unreachable. If there is none, rejects like
+   * {@link References.get}.
+   */
   async get(reference: Reference): Promise<KubeObject | undefined> {
     const key = keyOf(reference);
     try {
@@ -27,8 +30,8 @@ export class RememberedReferences {
   }
 
   /**
-   * Resolves to true when one of them is not any more what was read last, and to false when `until` is aborted. A
-   * change that happened since it was read counts too.
+   * Resolves to true when any of the objects differs from its last read, including a change before this call. Resolves
+   * to false when `until` is aborted.
    */
   async changed(wanted: readonly Reference[], until: AbortSignal): Promise<boolean> {
     const before = wanted.map((reference) => this.versionOf(reference));

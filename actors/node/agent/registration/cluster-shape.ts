@@ -1,4 +1,4 @@
-// What an agent must know of its cluster before it starts: asked of any host, until one answers.
+// Fetches the cluster settings that an agent needs before it starts. Retries until a host replies.
 
 import { CLIENT_LIMITS } from '../../../../messaging/client/limits.ts';
 import { question } from '../../../../messaging/client/question.ts';
@@ -14,7 +14,10 @@ const MOST_WAIT_MS = 1_000;
 const ANSWER_MS = 2_000;
 const EMPTY = new Uint8Array(0);
 
-/** Undefined when `signal` is aborted before a host has answered. Errors: `FORBIDDEN` for a node of another name. */
+/**
+ * Returns undefined if `signal` is aborted before a host replies. Errors: `FORBIDDEN` if the credentials belong to
+ * another node.
+ */
 export async function clusterShape(
   { bus, clock }: Pick<World, 'bus' | 'clock'>,
   cluster: string,
@@ -22,7 +25,7 @@ export async function clusterShape(
   signal: AbortSignal,
 ): Promise<ClusterShape | undefined> {
   const subject = subjectsOf(cluster).fromNode(node).cluster('shape');
-  // The first host that is asked may stand still.
+  // Resends the request early, because the host that received it may be stalled.
   const asked = { clock, timeoutMs: ANSWER_MS, againMs: CLIENT_LIMITS.readAgainMs };
   const send = (timeoutMs: number) => bus.request(subject, EMPTY, { timeoutMs });
   for (let attempt = 0; !signal.aborted; attempt += 1) {

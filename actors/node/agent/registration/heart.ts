@@ -1,5 +1,5 @@
-// The node's heartbeat, which never touches the durable bucket; and the knowledge of having been away: cut off, or
-// standing still, for so long that the node may have been taken for lost.
+// Publishes the node's heartbeat, which is never written to the durable bucket. Also detects when the agent was
+// disconnected or stalled long enough that the cluster may have marked the node as lost.
 import type { Bus, Clock, Timer } from '../../../../messaging/ports.ts';
 import type { Wire } from '../api/wire.ts';
 import type { AgentLimits } from '../limits.ts';
@@ -9,15 +9,15 @@ export interface HeartOptions {
   readonly bus: Bus;
   readonly wire: Wire;
   readonly node: string;
-  /** Tells one life of the agent from the next. */
+  /** Identifies this run of the agent. */
   readonly incarnation: string;
   readonly limits: Pick<AgentLimits, 'heartbeatMs' | 'awayMs'>;
   readonly pods: () => number;
-  /** The node is back after it may have been taken for lost. */
+  /** Called when the node is back after it may have been marked as lost. */
   readonly onReturn: () => void;
-  /** The Node object was deleted. */
+  /** Called when the Node object is deleted. */
   readonly onDeleted: () => void;
-  /** False while another machine is the node. */
+  /** False while another machine holds the node name. */
   readonly isNode: () => boolean;
 }
 
@@ -25,15 +25,15 @@ export class Heart {
   private readonly options: HeartOptions;
   private readonly stopListening: () => void;
   private timer: Timer | undefined;
-  /** Monotonic time of the last beat that could be heard. */
+  /** Monotonic time of the last heartbeat sent while connected. */
   private heardAt: number;
 
-  /** Beats from now on. */
+  /** Starts sending heartbeats. */
   constructor(options: HeartOptions) {
     this.options = options;
     const { bus, clock, wire, node, onReturn, onDeleted } = options;
     this.heardAt = clock.monotonic();
-    // The cluster itself says so, too, when this side has not noticed.
+    // The `ready` fact also signals a return, in case the agent did not notice the outage.
     const self = { plural: 'nodes', namespace: '', name: node };
     const facts = [
       bus.subscribe(wire.subjects.fact(self, 'ready'), () => onReturn()),
@@ -45,7 +45,7 @@ export class Heart {
     this.beat();
   }
 
-  /** At once, since this machine is the node from now on. */
+  /** Sends a heartbeat immediately. Called when this machine acquires the node name. */
   hurry(): void {
     this.timer?.cancel();
     this.beat();

@@ -1,5 +1,6 @@
-// A node's way into its cluster. The first time it waits until a host has answered; from then on it knows what it has
-// to and begins without, when nobody answers soon: with NATS or all hosts away its pods are kept and names are served.
+// Connects a node to its cluster. On the first start it waits until a host replies, and stores the cluster's settings.
+// Later starts fall back to the stored settings after a short timeout, so that pods and DNS keep working while NATS or
+// all hosts are unavailable.
 import { AwaitedBus } from '../../../../messaging/awaited-bus.ts';
 import type { Clock, Store, World } from '../../../../messaging/ports.ts';
 import { POD_NETWORK } from '../../../../schemas/addresses.ts';
@@ -8,12 +9,12 @@ import type { ClusterShape } from '../../../kernel/api/node-desk.ts';
 import type { Files } from '../../ports/machine.ts';
 import { clusterShape } from './cluster-shape.ts';
 
-/** Longer than a host needs that is there. */
+/** Longer than an available host needs to reply. */
 const SOON_MS = 3_000;
 export const SHAPE_FILE = 'cluster.json';
 
 export interface JoiningOptions extends Pick<World, 'clock' | 'random' | 'trace'> {
-  /** The connection, however long it takes. */
+  /** Resolves when the connection is established. There is no timeout. */
   readonly connecting: Promise<Pick<World, 'bus' | 'store'>>;
   readonly cluster: string;
   readonly node: string;
@@ -26,11 +27,14 @@ export interface JoinedWorld {
   /** The cluster's number of shards. */
   readonly shards: number;
   readonly podNetwork: string;
-  /** Never resolves; rejects when the connection cannot be, or the cluster is another than it was. */
+  /** Never resolves. Rejects if the connection fails permanently or the cluster's settings have changed. */
   readonly refused: Promise<never>;
 }
 
-/** Undefined when `signal` is aborted first. Errors: those of connecting; `FORBIDDEN` for a node of another name. */
+/**
+ * Returns undefined if `signal` is aborted first. Errors: connection errors; `FORBIDDEN` if the credentials belong to
+ * another node.
+ */
 export async function joinedWorld(options: JoiningOptions): Promise<JoinedWorld | undefined> {
   const { connecting, cluster, node, files, signal, clock, random, trace } = options;
   const bus = new AwaitedBus(
@@ -61,7 +65,7 @@ export async function joinedWorld(options: JoiningOptions): Promise<JoinedWorld 
   return { world: { clock, random, trace, bus, store: awaited(connecting) }, shards, podNetwork, refused };
 }
 
-/** What is asked for, or else what is known already. */
+/** Resolves to the fetched value, or to the stored one after a timeout. */
 async function soon<T>(clock: Clock, asking: Promise<T>, known: T): Promise<T> {
   let late = { cancel() {} };
   const over = new Promise<T>((resolve) => {

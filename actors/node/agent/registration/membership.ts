@@ -1,8 +1,8 @@
-// A node's place in its cluster. The machine claims the node's name, registers, gets its range of pod addresses and
-// takes pods; it asks again now and then, and whenever something says that it may have lost its place. Another machine
-// may have the name by then: this one ends its pods, says nothing more, and goes on asking. The Node object may have
-// been deleted: this one waits until the cluster has removed its pods, and comes back as a new node. It never listens
-// to the bus itself, and never runs a pod.
+// Manages a node's membership in its cluster. The machine acquires the node name, registers the node, gets its pod CIDR
+// and starts accepting pods. It reconfirms the name periodically, and whenever it may have lost it. If another machine
+// holds the name, this one terminates its pods, stops reporting and keeps retrying. If the Node object was deleted, it
+// waits until the cluster has removed its pods, then registers as a new node. This class neither subscribes to the bus
+// nor runs pods.
 
 import type { Random } from '../../../../messaging/ports.ts';
 import { backOff } from '../../../../schemas/back-off.ts';
@@ -15,10 +15,10 @@ import type { NodeScope } from '../scope.ts';
 import type { Registration } from './registration.ts';
 import { type RememberedNode, rememberedNode, rememberNode } from './remembered-node.ts';
 
-/** Which machine this is. Default: as its files say, never booted anew. */
+/** Identifies the machine. Default: the ID in its stored files, and a boot ID that never changes. */
 export interface MachineIdentity {
   readonly id?: string;
-  /** Changes whenever it boots. */
+  /** Changes on every boot. */
   readonly boot?: string;
 }
 
@@ -29,18 +29,18 @@ export interface MembershipOptions {
   readonly registration: Registration;
   readonly roster: Roster;
   readonly identity: MachineIdentity;
-  /** Resolves when it is known what is here already. */
+  /** Resolves when existing pods have been adopted. */
   readonly adopted: () => Promise<void>;
-  /** Prepares the pod network, and what else there is to prepare before pods can get addresses. */
+  /** Prepares the pod network and everything else that pods need to get addresses. */
   readonly open: (podCIDR: string) => Promise<void>;
-  /** This machine may be spoken to as the node, or may not any more; `isNew`: it was granted the name anew. */
+  /** Called when this machine gains or loses the node name. `isNew` is true if the name was newly granted. */
   readonly onChange: (isNew: boolean) => void;
 }
 
 type Verdict = 'held' | 'taken' | 'absent' | 'unknown';
 
 const VERSION_WITHIN_MS = 200;
-/** How often it is looked whether the cluster has removed the pods of a deleted node. */
+/** Interval for checking whether the cluster has removed the pods of a deleted node. */
 const REMOVAL_LOOK_MS = 2_000;
 
 export class Membership {
@@ -49,7 +49,7 @@ export class Membership {
   private machine = '';
   private readonly boot: string;
   private isHeld = false;
-  /** The Node object was deleted; orders to stop what is here are still taken. */
+  /** The Node object was deleted. Requests to stop local pods are still handled. */
   private isLeaving = false;
   private openCIDR: string | undefined;
   private opening: Promise<void> = Promise.resolve();
@@ -60,7 +60,7 @@ export class Membership {
   private isAskedFor = false;
   private onJoined!: () => void;
   private onFailed!: (error: unknown) => void;
-  /** Resolves when the node takes pods for the first time; rejects when it cannot. */
+  /** Resolves when the node first accepts pods, and rejects if it cannot. */
   readonly joined: Promise<void>;
 
   constructor(options: MembershipOptions) {
@@ -73,17 +73,17 @@ export class Membership {
     this.joined.catch(() => {});
   }
 
-  /** Pods can get addresses, and orders for them are this machine's to take. */
+  /** The pod network is ready and this machine holds the node name. */
   get isOpen(): boolean {
     return this.openCIDR !== undefined && this.isHeld;
   }
 
-  /** May speak as the node, and be spoken to. */
+  /** Whether this machine may send and receive messages as the node. */
   get isNode(): boolean {
     return this.isHeld || this.isLeaving;
   }
 
-  /** A known range is used at once, and a name that was granted in this boot is taken for granted still. */
+  /** Uses a stored pod CIDR immediately, and assumes that a name granted during this boot is still held. */
   async run(): Promise<void> {
     const { scope, registration, identity, random, wire } = this.options;
     this.known = await rememberedNode(scope.files);
@@ -94,7 +94,7 @@ export class Membership {
       wire.epoch = epoch;
       this.isHeld = true;
     } else {
-      // Of another boot or machine: it would not count even if it stayed in the file.
+      // An epoch from another boot or machine is invalid, even if this write fails.
       await this.rememberEpoch(undefined);
     }
     if (podCIDR === undefined) registration.trouble('KubeletNotReady', 'the node has no pod CIDR yet');
@@ -105,13 +105,13 @@ export class Membership {
     await this.keep();
   }
 
-  /** Once the agent's signal is aborted. */
+  /** Call after the agent's signal is aborted. */
   stop(): void {
     this.wake?.();
     this.onFailed(new TroupeError('UNAVAILABLE', 'the agent was stopped'));
   }
 
-  /** Something says that this machine may have lost its place: asks at once. */
+  /** Reconfirms the node name immediately, because this machine may have lost it. */
   check(): void {
     this.isAskedFor = true;
     this.wake?.();
@@ -126,7 +126,7 @@ export class Membership {
           continue;
         }
       } catch (error) {
-        // A disk that is full, say. An agent that is being stopped has nothing more to say.
+        // For example, the disk is full. Errors during shutdown are not logged.
         if (!signal.aborted)
           trace.log('warn', "failed to confirm the node's registration", { node, error: String(error) });
       }
@@ -134,7 +134,7 @@ export class Membership {
     }
   }
 
-  /** Claims the name and does what follows; false when it is to be claimed again after a while. */
+  /** Requests the node name and acts on the result. Returns false if the caller should retry after a back-off. */
   private async look(): Promise<boolean> {
     const { scope, random, registration } = this.options;
     this.isAskedFor = false;
@@ -190,7 +190,7 @@ export class Membership {
     try {
       const object = this.registered ?? (await registration.register());
       this.registered = undefined;
-      // A runtime that is away must not keep the node from saying so.
+      // An unavailable runtime must not delay the status that reports it.
       await Promise.race([this.described, clock.sleep(VERSION_WITHIN_MS, signal)]);
       registration.announce();
       const podCIDR = await registration.podCIDR(object);
@@ -216,7 +216,7 @@ export class Membership {
     this.options.registration.trouble('KubeletNotReady', undefined);
   }
 
-  /** Another machine is the node now: what runs here runs without its word. */
+  /** Terminates the local pods, because another machine now holds the node name. */
   private async giveUp(): Promise<void> {
     const { scope, roster, adopted } = this.options;
     await this.retire();
@@ -229,7 +229,7 @@ export class Membership {
     await roster.removeAll();
   }
 
-  /** The node was deleted: its pods are the cluster's to remove, and until then it does not come back. */
+  /** After the Node was deleted, waits until the cluster has removed its pods before registering again. */
   private async leave(): Promise<void> {
     const { scope, roster, adopted } = this.options;
     const { clock, signal, trace, node } = scope;
@@ -254,7 +254,7 @@ export class Membership {
     await this.remember({ epoch: undefined });
   }
 
-  /** Somebody else has made the object again. */
+  /** Whether the Node object has been recreated in the meantime. */
   private async isThere(): Promise<boolean> {
     const { wire, scope } = this.options;
     const id = { plural: 'nodes', namespace: '', name: scope.node };
@@ -264,7 +264,7 @@ export class Membership {
     );
   }
 
-  /** A full disk must not keep the node from taking requests. Without a saved epoch, the next start claims one. */
+  /** A full disk must not stop the node from handling requests. Without a saved epoch, the next start requests one. */
   private async rememberEpoch(epoch: number | undefined): Promise<void> {
     await this.remember({ epoch }).catch((error) =>
       this.options.scope.trace.log('warn', "failed to save the node's registration", {

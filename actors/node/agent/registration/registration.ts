@@ -1,5 +1,5 @@
-// Makes the node known: applies its object, waits for the range of pod addresses, tells the Node actor what the
-// machine has and how it is. Works with NATS away for any time: everything is repeated with growing delay.
+// Registers the node: applies the Node object, waits for its pod CIDR, and reports its status to the Node actor.
+// Everything is retried with back-off for as long as NATS is unavailable.
 
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { Clock, Trace } from '../../../../messaging/ports.ts';
@@ -29,7 +29,7 @@ export interface RegistrationOptions {
   readonly node: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly capacity: NodeCapacity;
-  /** What pods may be promised of it. */
+  /** The part of the capacity that pods can reserve. */
   readonly allocatable: NodeCapacity;
   readonly addresses: readonly NodeAddress[];
   readonly avoidCidrs: readonly string[];
@@ -40,7 +40,7 @@ export interface RegistrationOptions {
   readonly signal: AbortSignal;
   readonly storage: Storage;
   readonly wire: Wire;
-  /** There is no such node: somebody has deleted it. */
+  /** Called when the Node object has been deleted. */
   readonly onAbsent: () => void;
 }
 
@@ -57,7 +57,7 @@ const UNKNOWN_MACHINE: NodeInfo = {
   systemUUID: '',
 };
 
-/** What a machine may fail to do for Services, by the condition that says so: why it does, and that it does not. */
+/** The node's networking conditions: the reason on failure, the reason on success, and the message on success. */
 const SERVING = {
   ServicesUnavailable: ['RulesRefused', 'RulesKept', 'the Service proxy is ready'],
   NetworkPolicyUnavailable: ['NotEnforced', 'Enforced', 'the node enforces NetworkPolicies'],
@@ -72,7 +72,7 @@ export class Registration {
   private readonly options: RegistrationOptions;
   private readonly delivery: Delivery;
   private info: NodeInfo;
-  /** Why the node is not ready; the first one is shown. */
+  /** Messages by reason for not being ready. The first one is reported. */
   private readonly troubles = new Map<string, string>();
   private pressures: ReadonlySet<Pressure> = new Set();
   private present: ReportedImages = [];
@@ -91,12 +91,12 @@ export class Registration {
     });
   }
 
-  /** Applies the node's object; resolves when it is stored. */
+  /** Applies the Node object, and resolves when it is stored. */
   async register(): Promise<Node> {
     return this.repeat('failed to register the node', () => this.apply());
   }
 
-  /** Resolves to the range that the cluster gives this node. */
+  /** Waits until the cluster has allocated this node's pod CIDR. */
   async podCIDR(registered: Node): Promise<string> {
     const { clock, signal, wire, node } = this.options;
     let object = registered;
@@ -110,18 +110,18 @@ export class Registration {
     return object.spec.podCIDR;
   }
 
-  /** From now on the Node actor is told of every change. */
+  /** Starts reporting every status change to the Node actor. */
   announce(): void {
     this.isAnnounced = true;
     this.delivery.changed(0);
   }
 
-  /** Until it is announced again nothing is told. */
+  /** Stops reporting until `announce` is called again. */
   retire(): void {
     this.isAnnounced = false;
   }
 
-  /** Learns more of the machine. */
+  /** Updates the reported node info. */
   describe(info: Partial<NodeInfo>): void {
     this.info = { ...this.info, ...info };
     if (this.isAnnounced) this.delivery.changed(0);
@@ -135,13 +135,13 @@ export class Registration {
     if (this.isAnnounced) this.delivery.changed(0);
   }
 
-  /** What the machine has too little of. */
+  /** Sets the node's pressure conditions. */
   pressed(pressures: ReadonlySet<Pressure>): void {
     this.pressures = pressures;
     if (this.isAnnounced) this.delivery.changed(0);
   }
 
-  /** Why it fails to do so; undefined: it does not. Pods that need none of it may run all the same. */
+  /** Sets a networking condition to a failure message, or clears it with undefined. The node stays ready either way. */
   servicesTrouble(type: ServingCondition, trouble: string | undefined): void {
     const [refused, kept, fine] = SERVING[type];
     if (trouble !== undefined)
@@ -151,7 +151,7 @@ export class Registration {
     if (this.isAnnounced) this.delivery.changed(0);
   }
 
-  /** The images that the machine has. */
+  /** Sets the reported images. */
   images(images: ReportedImages): void {
     this.present = images;
     if (this.isAnnounced) this.delivery.changed(0);
@@ -255,7 +255,7 @@ export class Registration {
 
 type Words = readonly [reason: string, words: string];
 
-/** kubelet's words for enough and for too little. */
+/** kubelet's reasons and messages, without and with pressure. */
 const PRESSURES: readonly (readonly [Pressure, Words, Words])[] = [
   [
     'MemoryPressure',

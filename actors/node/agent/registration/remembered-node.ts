@@ -1,19 +1,19 @@
-// What an agent keeps on its disk of its place in the cluster: the range of pod addresses, so that pods can be
-// restarted while NATS is away; and which machine it is to the cluster.
+// The agent's node checkpoint: the pod CIDR, so that pods can restart while NATS is unavailable, and the machine's
+// identity and epoch.
 import type { Files } from '../../ports/machine.ts';
 
 export const NODE_FILE = 'node.json';
 
 export interface RememberedNode {
   readonly podCIDR?: string;
-  /** Made up at the first start: tells this machine from others. */
+  /** A machine ID, generated at the first start. */
   readonly machine?: string;
   /** The boot for which the epoch was granted. */
   readonly boot?: string;
   readonly epoch?: number;
 }
 
-/** Nothing when there is none, or when it cannot be read. */
+/** Returns an empty checkpoint if the file is missing or invalid. */
 export async function rememberedNode(files: Files): Promise<RememberedNode> {
   const content = await files.read(NODE_FILE);
   try {

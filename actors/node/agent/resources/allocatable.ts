@@ -1,5 +1,5 @@
-// What of a machine pods may be promised: all but what is reserved and what has to stay free, or pods would be evicted
-// before they had what they were promised. Pure.
+// Computes a node's allocatable resources: capacity minus reserved resources and hard eviction thresholds. Without the
+// thresholds, pods could be evicted before they used what they requested. Pure.
 import { keptFree, type Threshold } from '../eviction/thresholds.ts';
 import type { NodeCapacity } from './promises.ts';
 import type { Reserved } from './reserved.ts';

@@ -1,6 +1,6 @@
-// What a node has promised. It alone knows, so it grants or refuses, and never promises the same room twice,
-// nor puts pods side by side of which one repels the other. A promise lapses unless the order to run follows;
-// an order makes it a commitment until the pod has ended or is gone.
+// A node's resource reservations. Only the node knows them, so it grants or refuses each offer. It never reserves the
+// same resources twice, and never admits two pods with conflicting anti-affinity. A reservation expires unless a run
+// request follows, which commits it until the pod terminates or is removed.
 import type { Clock } from '../../../../messaging/ports.ts';
 import { type PodRequests, PROMISE_MS } from '../../../../schemas/protocols/node.ts';
 import { type Beside, standsAgainst, TOO_NEAR } from '../../../pod/scheduling/beside.ts';
@@ -12,11 +12,11 @@ export type NodeCapacity = Room;
 interface Promised {
   readonly requests: PodRequests;
   readonly beside: Beside;
-  /** Monotonic milliseconds; undefined for a commitment. */
+  /** Expiry in monotonic milliseconds. Undefined once the reservation is committed. */
   readonly until: number | undefined;
 }
 
-/** Nobody in particular: an offer that does not say who asks. */
+/** The default for an offer without a namespace, labels or anti-affinity terms. */
 const NOBODY: Beside = { namespace: '', labels: {}, repels: [] };
 
 export class Promises {
@@ -28,7 +28,7 @@ export class Promises {
   private cpuMillis = 0;
   private memoryBytes = 0;
   private storageBytes = 0;
-  /** How many of them repel others. */
+  /** The number of reservations with anti-affinity terms. */
   private repelling = 0;
 
   constructor(capacity: NodeCapacity, clock: Clock) {
@@ -47,7 +47,7 @@ export class Promises {
     this.capacity = { ...this.own, extended: { ...extended, ...this.own.extended } };
   }
 
-  /** Promises the room, or says in Kubernetes' words all that is against it. The same pod may ask again. */
+  /** Reserves resources, or returns all reasons for refusing, with Kubernetes' messages. A pod may repeat its offer. */
   offer(uid: string, requests: PodRequests, beside: Beside = NOBODY): readonly string[] {
     if (this.isCommitted(uid)) return [];
     this.release(uid);
@@ -56,10 +56,10 @@ export class Promises {
     return reasons;
   }
 
-  /** Turns a promise into a commitment; without a promise there has to be room. Says all that is against it. */
+  /** Commits a reservation. Without one, the pod must still fit. Returns all reasons for refusing. */
   commit(uid: string, requests: PodRequests, beside: Beside = NOBODY): readonly string[] {
     if (this.isCommitted(uid)) return [];
-    // Whoever made the offer knew better whom the pod repels.
+    // Prefers the offer's anti-affinity terms, which are more complete.
     const known = this.promised.get(uid)?.beside ?? beside;
     this.release(uid);
     const reasons = this.refusal(requests, known);
@@ -67,7 +67,7 @@ export class Promises {
     return reasons;
   }
 
-  /** Takes over what runs already, room or not. */
+  /** Commits the resources of a running pod, even if they exceed the capacity. */
   adopt(uid: string, requests: PodRequests, beside: Beside = NOBODY): void {
     this.release(uid);
     this.add(uid, { requests, beside, until: undefined });
@@ -126,7 +126,7 @@ export class Promises {
     if (beside.repels.length > 0) this.repelling += sign;
   }
 
-  /** True when there were some. */
+  /** Releases expired reservations. Returns true if there were any. */
   private dropLapsed(): boolean {
     const now = this.clock.monotonic();
     const before = this.promised.size;

@@ -1,16 +1,16 @@
-// What of a machine is kept for what runs beside pods: kubelet's --system-reserved and --kube-reserved, read as it
-// reads them and with its complaints. Pods are held to the rest as a whole, as under kubelet's `kubepods`.
+// Resources reserved for processes other than pods, with the syntax and error messages of kubelet's --system-reserved
+// and --kube-reserved. All pods together are limited to the rest, as in kubelet's `kubepods` cgroup.
 import { bytesOf, cpuMillis, formatBytes, parseQuantity } from '../../../../schemas/quantity.ts';
 import type { CgroupBounds, Cgroups } from '../../ports/machine.ts';
 import { sharesOf } from '../pod/bounds.ts';
 import type { NodeCapacity } from './promises.ts';
 
-/** Nothing of what is absent. */
+/** An absent field reserves nothing. */
 export interface Reserved {
   readonly cpuMillis?: number;
   readonly memoryBytes?: number;
   readonly storageBytes?: number;
-  /** Process ids. */
+  /** Process IDs. */
   readonly processes?: number;
 }
 
@@ -21,7 +21,7 @@ const RESOURCES: Readonly<Record<string, readonly [keyof Reserved, (text: string
   pid: ['processes', bytesOf],
 };
 
-/** Reads `cpu=200m,memory=500Mi,ephemeral-storage=1Gi,pid=1000`. Throws a sentence about what cannot be read. */
+/** Parses `cpu=200m,memory=500Mi,ephemeral-storage=1Gi,pid=1000`. Throws an Error that describes invalid input. */
 export function reservedOf(text: string): Reserved {
   const reserved: { -readonly [Key in keyof Reserved]: Reserved[Key] } = {};
   for (const pair of text.split(',').filter((part) => part.trim() !== '')) {
@@ -47,7 +47,7 @@ export function bothReserved(left: Reserved, right: Reserved): Reserved {
   return Object.fromEntries(sums.filter(([, amount]) => amount > 0));
 }
 
-/** What is too much for the machine, in kubelet's words; undefined when it all fits. */
+/** Returns kubelet's message if a reservation exceeds the capacity, and otherwise undefined. */
 export function reservedProblem(
   capacity: NodeCapacity & Pick<Reserved, 'processes'>,
   reserved: Reserved,
@@ -77,7 +77,7 @@ const FREE: CgroupBounds = {
   processes: undefined,
 };
 
-/** Holds all pods together to what is not reserved; a bound of an earlier time is taken away. */
+/** Limits all pods together to the unreserved resources, and clears limits from an earlier configuration. */
 export async function boundPods(
   cgroups: Cgroups,
   cgroupRoot: string,

@@ -1,5 +1,5 @@
-// What pods take of the node's disk: the layers their containers write to, their logs, their emptyDirs. A pod that
-// takes more than its limits say is evicted, in kubelet's words. Nothing is measured while no pod has such limits.
+// Enforces ephemeral storage limits, which cover writable layers, logs and emptyDirs. A pod that exceeds its limits is
+// evicted with kubelet's message. Nothing is measured while no pod has such limits.
 
 import { limitOf } from '../../../../schemas/pod/amounts.ts';
 import { containersOf } from '../../../../schemas/pod/containers.ts';
@@ -24,7 +24,7 @@ export class StorageWatch {
     this.roster = roster;
   }
 
-  /** Looks again and again until the agent stops. */
+  /** Checks periodically until the agent stops. */
   async run(): Promise<void> {
     const { clock, limits, signal } = this.node;
     while (!signal.aborted) {
@@ -41,7 +41,7 @@ export class StorageWatch {
     const labels = { [LABEL.cluster]: cluster, [LABEL.node]: node };
     const stats = await runtime.call((one) => one.listContainerStats({ labels }));
     for (const worker of limited) {
-      // One pod that cannot be measured must not hide the others.
+      // A pod that cannot be measured must not prevent checking the others.
       await this.lookAt(worker, stats).catch((error: unknown) => this.failed(error, worker.uid));
     }
   }
@@ -61,7 +61,7 @@ export class StorageWatch {
   }
 }
 
-/** Bytes that each container has written to its own layer and to its log, by the container's name. */
+/** The bytes in each container's writable layer and logs, by container name. */
 export async function storageOf(
   files: Files,
   worker: PodWorker,
@@ -83,7 +83,7 @@ export async function storageOf(
   return used;
 }
 
-/** Why the pod has to go, or undefined. */
+/** The eviction message if the pod exceeds a limit, and otherwise undefined. */
 export function problemOf(
   spec: PodSpec,
   used: ReadonlyMap<string, number>,
@@ -105,7 +105,7 @@ export function problemOf(
   return undefined;
 }
 
-/** Has limits, and has not begun to end. */
+/** Whether the pod has storage limits and is not terminating. */
 function isWatched(worker: PodWorker): boolean {
   return !isEnding(worker) && containersOf(worker.pod.spec).some((one) => limitOf(one, STORAGE) > 0);
 }

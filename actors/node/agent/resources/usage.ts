@@ -1,16 +1,16 @@
-// What this node and its containers use, measured only while somebody asks: two looks at the counters a moment apart
-// give the processor time in use. Whoever asks again soon gets the same answer; whoever asks meanwhile waits for it.
+// Measures the resource usage of this node and its containers on demand. CPU usage is the difference between two
+// samples. Results are cached briefly, and concurrent requests share one measurement.
 import type { NodeUse } from '../../../../schemas/usage.ts';
 import type { ContainerStats } from '../../ports/runtime.ts';
 import type { Roster } from '../pod/roster.ts';
 import { LABEL, type NodeScope } from '../scope.ts';
 import { storageOf } from './storage.ts';
 
-/** Counters of the machine as a whole. */
+/** Usage counters of the whole machine. */
 export interface MachineUse {
-  /** Processor time used since it started, of all processors together. */
+  /** Total CPU time of all cores since boot. */
   readonly cpuNanos: number;
-  /** In use and not to be had back without asking. */
+  /** Memory that is in use and cannot be reclaimed. */
   readonly memoryBytes: number;
 }
 
@@ -38,7 +38,7 @@ export class UsageSampler {
     this.machineUse = machineUse;
   }
 
-  /** The use now, or as it was a few seconds ago. */
+  /** The current usage, which may be cached for a few seconds. */
   async now(): Promise<NodeUse> {
     const { clock } = this.node;
     if (this.answer && this.answer.until > clock.monotonic()) return this.answer.use;
@@ -62,7 +62,7 @@ export class UsageSampler {
     return use;
   }
 
-  /** Bytes on the node's disk, by the pod's uid and the container's name. */
+  /** Disk usage in bytes, by pod UID and container name. */
   private async storage({ containers }: Sample): Promise<Storage> {
     const stats = [...containers.values()];
     const storage = new Map<string, ReadonlyMap<string, number>>();
@@ -91,7 +91,7 @@ function useBetween(first: Sample, second: Sample, storage: Storage): NodeUse {
   for (const [id, stats] of second.containers) {
     const uid = stats.labels[LABEL.podUid];
     const name = stats.labels[LABEL.container];
-    // Of one that has ended a runtime may still tell what it wrote, and nothing else.
+    // For an exited container, a runtime may report only its disk usage.
     if (uid === undefined || name === undefined || stats.at === 0) continue;
     const cpu = rate(first.containers.get(id), stats);
     const storageBytes = storage.get(uid)?.get(name) ?? stats.writableBytes;
@@ -114,7 +114,7 @@ function useBetween(first: Sample, second: Sample, storage: Storage): NodeUse {
   };
 }
 
-/** One that was not there at the first look: what the runtime makes of it. */
+/** Uses the runtime's own estimate for a container that is missing from the first sample. */
 function rate(before: ContainerStats | undefined, now: ContainerStats): number {
   if (!before || now.at <= before.at) return now.cpuNanoCores;
   const nanos = Math.max(0, now.cpuNanos - before.cpuNanos);

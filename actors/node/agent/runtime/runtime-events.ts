@@ -1,6 +1,6 @@
-// Passes on what the runtime announces to the pods it concerns. Announcements can be lost; after each (re)connection
-// and now and then everything is listed and compared, so nothing is ever missed for good. containerd may announce an
-// exit before anybody listens again, and list the container as running a moment longer: so it is soon asked again.
+// Routes the runtime's events to pod workers. Events can be lost, so the agent also relists all containers after each
+// reconnect and periodically. The first relists follow each other quickly, because containerd can emit an exit before
+// the agent has resubscribed and still list the container as running for a moment.
 import type { Timer } from '../../../../messaging/ports.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import type { Roster } from '../pod/roster.ts';
@@ -11,11 +11,11 @@ export interface ListenOptions {
   readonly node: NodeScope;
   readonly runtime: Runtime;
   readonly roster: Roster;
-  /** After a list: what the runtime has. */
+  /** Called with the result of each relist. */
   readonly onListed: (all: Remembered) => void;
 }
 
-/** Ends when the agent stops. */
+/** Runs until the agent stops. */
 export async function listen(options: ListenOptions): Promise<void> {
   const { node, runtime, roster } = options;
   const lists = new Lists(options);
@@ -36,7 +36,7 @@ export async function listen(options: ListenOptions): Promise<void> {
   lists.end();
 }
 
-/** Lists and compares: at once, then at growing intervals. */
+/** Relists immediately, then at increasing intervals. */
 class Lists {
   private readonly options: ListenOptions;
   private next: Timer | undefined;
@@ -66,8 +66,8 @@ class Lists {
 }
 
 /**
- * A container or sandbox that was thought to run, and does not, has exited unheard. What came to run while the list
- * was on its way need not be in it.
+ * Detects containers and sandboxes that exited without an event. Those that start while the list call is in flight may
+ * be missing from it, so only the ones known beforehand are checked.
  */
 async function compare({ node, roster, onListed }: ListenOptions): Promise<void> {
   const before = [...roster.workers()].map((worker) => ({

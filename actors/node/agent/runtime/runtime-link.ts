@@ -1,5 +1,5 @@
-// Holds calls to the container runtime while it is away. A runtime that does not answer is no failure of the pod that
-// asked: the call waits, one probe for all of them asks again with a growing delay, and the node says it is not ready.
+// Holds calls to the container runtime while it is unavailable, so that an outage does not fail pods. One shared health
+// check retries with back-off, and the node reports that it is not ready in the meantime.
 
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import type { Clock } from '../../../../messaging/ports.ts';
@@ -8,7 +8,7 @@ import { TroupeError } from '../../../../schemas/errors.ts';
 import { type Runtime, runtimeErrorKind } from '../../ports/runtime.ts';
 import type { AgentLimits } from '../limits.ts';
 
-/** Undefined: all is well. Otherwise why not, in words. */
+/** Why the runtime is unavailable, or undefined if it is available. */
 export type RuntimeTrouble = string | undefined;
 
 export interface RuntimeLinkOptions {
@@ -27,7 +27,7 @@ export class RuntimeLink {
     this.options = options;
   }
 
-  /** Asks until the runtime answers; then its answer, good or bad. Rejects when the agent stops. */
+  /** Retries while the runtime is unavailable, then returns its result or error. Rejects when the agent stops. */
   async call<T>(ask: (runtime: Runtime) => Promise<T>): Promise<T> {
     const { runtime, signal } = this.options;
     for (;;) {

@@ -1,7 +1,7 @@
-// Which pods of this node have which persistent volumes. It takes the steps in order: written down, granted by the
-// PersistentVolume, staged, published; and back: unpublished, unstaged with the last pod, given back. Each step may
-// be taken again, so that whatever dies in between, the next agent begins anew and comes to the same end. One volume
-// takes one step at a time; a step that does not end is said, not waited for.
+// Tracks which pods on this node use which persistent volumes. To attach, a use is checkpointed, granted by the
+// PersistentVolume, staged and published. To detach, it is unpublished, unstaged after the last pod, and released.
+// Every step is idempotent, so a restarted agent can repeat the sequence. Each volume runs one step at a time, and a
+// step that hangs fails with a timeout.
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
 import type {
@@ -20,7 +20,7 @@ import { Steps } from './steps.ts';
 export interface Attachment {
   readonly pod: { readonly uid: string; readonly namespace: string; readonly name: string };
   readonly volume: MachineVolume;
-  /** Where containers find it, as the Volumes port counts. */
+  /** The path that containers mount, relative to the Volumes port. */
   readonly path: string;
   readonly use: VolumeUse;
 }
@@ -33,14 +33,14 @@ export type AttachmentsOptions = Pick<
   readonly wire: Pick<Wire, 'tell'>;
 };
 
-/** Its PersistentVolume does not let the pod have it now. */
+/** The PersistentVolume currently refuses to attach to the pod. */
 export class AttachRefused extends VolumeProblem {}
 
 export class Attachments {
   private readonly options: AttachmentsOptions;
   private readonly volumes = new Map<string, KeptVolume>();
   private readonly steps: Steps;
-  /** What is being attached, with the pod it is for. */
+  /** Attach operations in flight, with the UID of their pod. */
   private readonly attaching = new Map<Promise<void>, string>();
 
   constructor(options: AttachmentsOptions) {
@@ -48,12 +48,12 @@ export class Attachments {
     this.steps = new Steps(options.clock, options.limits.volumeStepMs);
   }
 
-  /** What the volumes are on. */
+  /** The machine's storage driver. */
   get machine(): Storage {
     return this.options.machine;
   }
 
-  /** Learns what a former agent had here. */
+  /** Loads the previous agent's checkpoints. */
   async open(): Promise<void> {
     const { files, trace } = this.options;
     const { kept, broken } = await readKeptVolumes(files);
@@ -65,7 +65,7 @@ export class Attachments {
     }
   }
 
-  /** Uids of pods that have a volume here, or may have. */
+  /** UIDs of the pods that use, or may use, a volume on this node. */
   get pods(): string[] {
     return [...this.volumes.values()].flatMap(({ uses }) =>
       uses.filter(({ isOver }) => !isOver).map(({ uid }) => uid),
@@ -77,7 +77,7 @@ export class Attachments {
     return (this.volumes.get(name)?.uses ?? []).filter(({ isOver }) => !isOver);
   }
 
-  /** How much the volume holds, as one of its pods sees it. */
+  /** Measures the volume's usage through one of its mounts. */
   async measure(name: string): Promise<MeasureAnswer> {
     const use = this.usersOf(name).find(({ isGranted }) => isGranted);
     const { volume } = this.volumes.get(name) ?? {};
@@ -90,14 +90,14 @@ export class Attachments {
     return this.machine.expand(order, use?.path);
   }
 
-  /** What the pod was given at this path, for when nobody can be asked. */
+  /** The volume that was granted at this path, for use while the cluster is unreachable. */
   knownAt(path: string): MachineVolume | undefined {
     return [...this.volumes.values()].find(({ uses }) =>
       uses.some((use) => use.path === path && use.isGranted),
     )?.volume;
   }
 
-  /** Resolves when the volume is at its path. Errors: VolumeProblem, and whatever the machine says. */
+  /** Resolves when the volume is published at its path. Errors: VolumeProblem, and the storage driver's errors. */
   async attach(attachment: Attachment): Promise<void> {
     const { volume, path, use } = attachment;
     const { machine } = this.options;
@@ -110,9 +110,9 @@ export class Attachments {
     await done.finally(() => this.attaching.delete(done));
   }
 
-  /** Takes all volumes away from a pod; resolves when it has nothing of them. */
+  /** Detaches all volumes of a pod. */
   async release(uid: string): Promise<void> {
-    // What is about to come has to have come, to be taken away.
+    // Waits for attach operations in flight, so that their volumes are detached too.
     const coming = [...this.attaching].filter(([, whose]) => whose === uid).map(([done]) => done);
     await Promise.allSettled(coming);
     const mine = [...this.volumes.values()].flatMap(({ volume, uses }) =>
@@ -129,31 +129,31 @@ export class Attachments {
     const over = { ...use, isOver: true };
     await this.steps.inOrder(name, async () => {
       await this.steps.take(name, 'unpublishing', () => machine.unpublish(volume, use.path));
-      // Who still waits for it may be refused, and would leave it here for nobody; who gets it stages it anew.
+      // Ungranted uses do not count: a refusal would leave the volume staged with no user, and a grant stages it again.
       const others = this.usersOf(name).filter(({ path, isGranted }) => isGranted && path !== use.path);
       if (others.length === 0) await this.steps.take(name, 'unstaging', () => machine.unstage(volume));
       await this.keep(volume, use.path, volume.isOfPod ? undefined : over);
     });
-    // A pod may have it at several places.
+    // A pod can use the volume at several paths.
     const hasMore = this.usersOf(name).some(({ uid }) => uid === use.uid);
     if (!volume.isOfPod && !hasMore) await this.giveBack(name, use.uid);
   }
 
-  /** Writes down what is about to be done, and asks whether it may be. */
+  /** Checkpoints the use, then requests permission from the PersistentVolume. */
   private async claim({ volume, pod, path, use: { isReadOnly } }: Attachment): Promise<void> {
     const before = this.usersOf(volume.name).find((use) => use.path === path);
     const use = { ...pod, path, isReadOnly, isGranted: before?.isGranted ?? false, isOver: false };
     if (!before) await this.keep(volume, path, use);
     const refusal = volume.isOfPod ? undefined : await this.ask(volume, use);
     if (refusal !== undefined) {
-      // What was granted before is mounted, and goes with the pod.
+      // A use that was granted earlier is mounted, and is removed with the pod.
       if (!use.isGranted) await this.keep(volume, path, undefined);
       throw new AttachRefused(refusal);
     }
     if (!use.isGranted) await this.keep(volume, path, { ...use, isGranted: true });
   }
 
-  /** Why the pod cannot have it, or undefined. What was granted once holds while nobody can be asked. */
+  /** Returns the reason for a refusal, or undefined. An earlier grant stays valid while the cluster is unreachable. */
   private async ask(volume: MachineVolume, { uid, namespace, name, isReadOnly, isGranted }: KeptUse) {
     const { node, wire, machine } = this.options;
     const own = machine.nameFor(volume);
@@ -175,7 +175,9 @@ export class Attachments {
     return undefined;
   }
 
-  /** Tells the PersistentVolume until it answers; resolves after the first time, however that went. */
+  /**
+   * Notifies the PersistentVolume of the detach. Resolves after the first attempt; retries continue in the background.
+   */
   private async giveBack(name: string, uid: string): Promise<void> {
     if (!(await this.tellOver(name, uid))) void this.repeatOver(name, uid);
   }
@@ -205,7 +207,7 @@ export class Attachments {
     }
   }
 
-  /** Puts one use in the place of what was at its path. */
+  /** Replaces the use at `path`. */
   private async keep(volume: MachineVolume, path: string, use: KeptUse | undefined): Promise<void> {
     const others = (this.volumes.get(volume.name)?.uses ?? []).filter((one) => one.path !== path);
     await this.store({ volume, uses: use ? [...others, use] : others });

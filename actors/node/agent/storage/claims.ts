@@ -1,5 +1,5 @@
-// The persistent volumes of a pod, from what the cluster says of its claims, in kubelet's words where it cannot have
-// one. Pure.
+// Resolves a pod's claims and inline volumes to volumes that the machine can mount, with kubelet's error messages.
+// Pure.
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
@@ -10,15 +10,15 @@ import { deferredExpansionBytes } from '../../../volume/persistent-volume/object
 import type { MachineVolume, VolumeUse } from '../../ports/storage.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 
-/** Each pod has a folder of its own. */
+/** Each pod has its own subfolder. */
 const FOLDER = 'claims';
 
-/** Where the pod's containers find it. */
+/** The path from which the pod's containers mount the volume. */
 export function claimPath(uid: string, { name }: Volume): string {
   return `${FOLDER}/${uid}/${name}`;
 }
 
-/** The volume that the claim is bound to, by name. Errors: VolumeProblem. */
+/** The name of the PersistentVolume that the claim is bound to. Errors: VolumeProblem. */
 export function boundVolume(pod: Pod, volume: Volume, claim: VolumeClaim | undefined): string {
   const name = claimNameOf(pod, volume)!;
   if (!claim) throw new VolumeProblem(`persistentvolumeclaim "${name}" not found`);
@@ -37,7 +37,7 @@ export function boundVolume(pod: Pod, volume: Volume, claim: VolumeClaim | undef
   throw new VolumeProblem(`PVC ${namespace}/${name} is not bound`);
 }
 
-/** What the machine has to know of it. Errors: VolumeProblem. */
+/** Converts a PersistentVolume to the form that the storage driver needs. Errors: VolumeProblem. */
 export function machineVolumeOf(name: string, object: PersistentVolume | undefined): MachineVolume {
   if (!object) throw new VolumeProblem(`persistentvolume "${name}" not found`);
   const { local, hostPath, nfs, csi, ...spec } = object.spec ?? {};
@@ -52,7 +52,7 @@ export function machineVolumeOf(name: string, object: PersistentVolume | undefin
   };
 }
 
-/** A volume that the pod describes itself; undefined for others. */
+/** Converts an inline NFS or CSI volume. Returns undefined for other volumes. */
 export function ownVolumeOf(pod: Pod, { name, nfs, csi }: Volume): MachineVolume | undefined {
   if (!nfs && !csi) return undefined;
   const { metadata, spec } = pod;
@@ -76,7 +76,10 @@ export function ownVolumeOf(pod: Pod, { name, nfs, csi }: Volume): MachineVolume
   return { ...own, accessModes: ['ReadWriteOnce'], source: { csi: made } };
 }
 
-/** A device cannot be mounted, and files are no device. Errors: VolumeProblem. */
+/**
+ * Checks that a block volume is used in `volumeDevices` and a filesystem volume in `volumeMounts`. Errors:
+ * VolumeProblem.
+ */
 export function checkMode({ spec }: Pod, { name }: Volume, { isBlock }: MachineVolume): void {
   const containers = allContainersOf(spec);
   const isMounted = containers.some(({ volumeMounts = [] }) => volumeMounts.some((one) => one.name === name));

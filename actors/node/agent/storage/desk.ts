@@ -1,5 +1,6 @@
-// Answers claims that want volumes made, grown or removed on this machine, and snapshots taken of them. What takes its
-// time goes on and is answered as under way; whoever asks again hears how it went. Nothing is removed that a pod has.
+// Handles requests to provision, expand, snapshot and delete volumes on this machine. A slow operation continues in the
+// background and is reported as in progress; a repeated request gets its result. A volume that a pod uses is never
+// deleted.
 import type { Clock, Timer } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
@@ -24,14 +25,17 @@ const UNDER_WAY = { done: false };
 
 export class StorageDesk {
   private readonly options: StorageDeskOptions;
-  /** What was begun and nobody has heard the end of, by verb and name. */
+  /** Operations whose result has not been returned yet, by verb and name. */
   private readonly begun = new Map<string, Promise<object>>();
 
   constructor(options: StorageDeskOptions) {
     this.options = options;
   }
 
-  /** Undefined: no verb of storage. Errors: REFUSED in words for users, INVALID, UNSERVED, and the machine's own. */
+  /**
+   * Returns undefined if the verb is not a storage verb. Errors: REFUSED with a message for users, INVALID, UNSERVED,
+   * and the storage driver's errors.
+   */
   answer(verb: string, body: unknown): Promise<object> | undefined {
     const { storage } = this.options;
     const { machine } = storage;

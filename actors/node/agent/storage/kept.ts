@@ -1,6 +1,5 @@
-// What an agent keeps on disk of a volume that is on its machine: one private file per volume, written before the
-// first step is taken and removed after the last. With it a restarted agent knows what it has to take away, or to go
-// on with.
+// The agent's volume checkpoints: one private file per volume, written before the first attach step and removed after
+// the last detach step. A restarted agent uses them to resume or undo attachments.
 import { decode, encode } from '../../../../messaging/envelope.ts';
 import type { Files } from '../../ports/machine.ts';
 import type { MachineVolume } from '../../ports/storage.ts';
@@ -9,12 +8,12 @@ export interface KeptUse {
   readonly uid: string;
   readonly namespace: string;
   readonly name: string;
-  /** Where the pod has the volume. */
+  /** The path at which the volume is published for the pod. */
   readonly path: string;
   readonly isReadOnly: boolean;
-  /** Its PersistentVolume has let the pod have it. */
+  /** The PersistentVolume has granted this use. */
   readonly isGranted: boolean;
-  /** The pod has nothing of it any more; its PersistentVolume has yet to hear that. */
+  /** The volume is unpublished, but the PersistentVolume has not been notified yet. */
   readonly isOver: boolean;
 }
 
@@ -32,7 +31,7 @@ export async function writeKeptVolume(files: Files, kept: KeptVolume): Promise<v
   else await files.write(file, encode(kept));
 }
 
-/** Reads all files; one that cannot be understood is named in `broken` and left alone. */
+/** Reads all checkpoints. Files that cannot be parsed are listed in `broken` and left in place. */
 export async function readKeptVolumes(files: Files): Promise<{ kept: KeptVolume[]; broken: string[] }> {
   const kept: KeptVolume[] = [];
   const broken: string[] = [];

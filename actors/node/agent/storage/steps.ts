@@ -1,5 +1,5 @@
-// Work on volumes of a machine: what is done to one volume is done in order. A program that hangs, on a server that
-// is away, cannot be ended; whoever needs its volume then hears what it is waiting for, and how long already.
+// Serializes the operations on each volume. An operation that hangs, for example on an unreachable server, cannot be
+// cancelled. Callers then get a timeout error that names the operation and its duration.
 import type { Clock, Timer } from '../../../../messaging/ports.ts';
 import { durationText } from '../container/run.ts';
 
@@ -20,7 +20,7 @@ export class Steps {
     this.withinMs = withinMs;
   }
 
-  /** After all that was asked for this volume before. */
+  /** Runs `work` after all earlier work on this volume. */
   inOrder(volume: string, work: () => Promise<void>): Promise<void> {
     const done = (this.queues.get(volume) ?? Promise.resolve()).then(work);
     const settled = done.catch(() => {});
@@ -31,10 +31,10 @@ export class Steps {
     return done;
   }
 
-  /** One step. Rejects when it does not end in time, and for as long as it has not ended. */
+  /** Runs one step. Rejects on timeout, and also while an earlier step still hangs. */
   async take(volume: string, what: string, work: () => Promise<void>): Promise<void> {
     const before = this.hanging.get(volume);
-    // How it went is of no interest: it is done anew.
+    // The earlier step's outcome is ignored, because steps are retried.
     if (before) await this.bounded(volume, { ...before, done: before.done.catch(() => {}) });
     const step = { what, since: this.clock.monotonic(), done: work() };
     this.hanging.set(volume, step);

@@ -1,5 +1,5 @@
-// Takes every persistent volume off a machine whose agent is gone for good, from what the agent has written down.
-// What the volumes hold stays. A step that fails or hangs is told, and does not keep the others.
+// Unpublishes and unstages all persistent volumes of a removed node, using the agent's checkpoints. Their data is kept.
+// A step that fails or hangs is logged and does not block other volumes.
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { Files } from '../../ports/machine.ts';
 import type { Storage } from '../../ports/storage.ts';

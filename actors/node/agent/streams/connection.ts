@@ -1,9 +1,10 @@
-// Joins a stream to a connection into a pod, each way closed by itself. It ends when the pod's side has said all.
+// Copies data between a stream and a connection to a pod. Each direction closes independently, and the stream ends when
+// the pod closes its side.
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { ByteStream } from '../../../../messaging/stream/index.ts';
 import type { Connection } from '../../ports/runtime.ts';
 
-/** A refusal is told in a stream of its own, which may come a moment after the end of the empty data. */
+/** A connection error arrives on a separate stream, possibly just after the empty data stream has ended. */
 const REFUSAL_MS = 1_000;
 
 export async function pumpConnection(

@@ -1,5 +1,5 @@
-// Takes in the openings of streams: so many of a kind at a time and no more, each opening once however often it comes,
-// and every stream ended with what its work came to. What a stream is for, it does not know.
+// Accepts stream requests: limits the open streams of each kind, ignores duplicate requests, and ends each stream with
+// its handler's result or error.
 import type { Bus, Clock, Message, Random } from '../../../../messaging/ports.ts';
 import {
   acceptStream,
@@ -21,14 +21,14 @@ export interface DeskOptions {
 }
 
 export interface Counter {
-  /** As in `too many log streams open`. */
+  /** Names the kind of stream in errors, such as `log streams`. */
   readonly what: string;
-  /** Of these, open at a time. */
+  /** Maximum open streams of this kind. */
   readonly most: number;
   readonly verb: StreamVerb;
 }
 
-/** Openings that are remembered, so that one that comes twice is served once. */
+/** Number of recent requests that are kept to detect duplicates. */
 const REMEMBERED = 4_096;
 
 export class StreamDesk {
@@ -40,7 +40,7 @@ export class StreamDesk {
     this.options = options;
   }
 
-  /** Serves a request; what `serve` resolves to is the stream's result. It must call `accept`. Never throws. */
+  /** Serves a request. `serve` must call `accept`, and its result becomes the stream's result. Never throws. */
   serve(message: Message, counter: Counter, serve: (stream: ByteStream) => Promise<unknown>): void {
     const { bus, clock, random, node, signal, limits } = this.options;
     const { what, most, verb } = counter;

@@ -1,12 +1,12 @@
-// Joins a stream to a process: what comes goes to its input, what it says goes back, its exit code is the result. No
-// side is read faster than the other takes.
+// Connects a stream to a process: forwards its input, output and terminal size, and returns its exit code. Both
+// directions apply backpressure.
 import type { ByteStream } from '../../../../messaging/stream/index.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Process, TerminalSize } from '../../ports/runtime.ts';
 
 const LARGEST_SIZE = 65_535;
 
-/** Resolves to what the stream ends with. The process is closed as soon as the stream is over. */
+/** Resolves to the stream's result. The process is closed as soon as the stream ends. */
 export async function pumpProcess(stream: ByteStream, running: Process): Promise<{ exitCode: number }> {
   const close = () => running.close();
   stream.signal.addEventListener('abort', close);
@@ -27,7 +27,7 @@ export async function pumpProcess(stream: ByteStream, running: Process): Promise
 
 async function pumpInput(stream: ByteStream, running: Process): Promise<void> {
   for await (const bytes of stream.read('stdin')) await running.write(bytes);
-  // A stream that is over is no end of the input.
+  // An aborted stream must not be passed on as the end of input.
   if (!stream.signal.aborted) await running.endInput();
 }
 
@@ -49,7 +49,7 @@ function sizeOf(bytes: Uint8Array): TerminalSize {
   try {
     value = JSON.parse(new TextDecoder().decode(bytes)) as Partial<TerminalSize> | null;
   } catch {
-    // Told below.
+    // Reported below.
   }
   const { columns, rows } = value ?? {};
   if (isSize(columns) && isSize(rows)) return { columns, rows };

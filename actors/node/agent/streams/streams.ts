@@ -1,5 +1,5 @@
-// The streaming verbs of a node: logs, exec, attach, portforward. Each is a stream at the desk with work behind it that
-// ends with the stream, and a stream that ends with what it is about.
+// The streaming verbs of a node: logs, exec, attach and portforward. The work stops when its stream ends, and a stream
+// ends when its container or sandbox does.
 import { decode } from '../../../../messaging/envelope.ts';
 import type { Message } from '../../../../messaging/ports.ts';
 import type { ByteStream } from '../../../../messaging/stream/index.ts';
@@ -16,7 +16,7 @@ import type { StreamDesk } from './desk.ts';
 import { pumpProcess } from './process.ts';
 import { endOfContainer, endOfSandbox, findPod, runningId, sandboxId } from './targets.ts';
 
-/** What ends with its container ends by itself, in the runtime's words, within this time. */
+/** After a container exits, the time that the runtime gets to end the stream with its own result. */
 const OWN_END_MS = 2_000;
 
 export interface NodeStreamsOptions {
@@ -33,7 +33,7 @@ export class NodeStreams {
     this.options = options;
   }
 
-  /** True when the verb is one of streams; then the message is answered by and by. Never throws. */
+  /** Returns true for a streaming verb, and replies asynchronously. Never throws. */
   answer(verb: string, message: Message): boolean {
     const { desk, logs, node } = this.options;
     const { execStreams, attachStreams, portForwardStreams } = node.limits;
@@ -115,7 +115,10 @@ export class NodeStreams {
     }
   }
 
-  /** Ends the stream when `why` says so, unless it ends by itself soon; returns the way to stop looking. */
+  /**
+   * Fails the stream once `why` returns a reason, unless the stream ends by itself shortly after. Returns a function
+   * that stops watching.
+   */
   private endsWith(worker: PodWorker, stream: ByteStream, why: () => string | undefined): () => void {
     const { clock } = this.options.node;
     const over = new AbortController();

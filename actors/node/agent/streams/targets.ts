@@ -1,11 +1,11 @@
-// Finds what a stream is about: the pod, the container that runs, the sandbox with the network; says in Kubernetes'
-// words when there is none, and notices when it is no more.
+// Finds the target of a stream (pod, running container or sandbox) with kubelet's error messages, and detects when the
+// target is gone.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Roster } from '../pod/roster.ts';
 import type { PodWorker } from '../pod/worker.ts';
 
 export interface PodTarget {
-  /** Empty: whichever pod has the name. */
+  /** If empty, the pod is matched by name. */
   readonly uid: string;
   readonly namespace: string;
   readonly name: string;
@@ -21,7 +21,7 @@ export function findPod(roster: Roster, { uid, namespace, name }: PodTarget): Po
   throw new TroupeError('NOT_FOUND', `pods "${name}" not found`);
 }
 
-/** The id of the running container. Errors: `NOT_FOUND`. */
+/** The ID of the running container. Errors: `NOT_FOUND`. */
 export function runningId(worker: PodWorker, container: string): string {
   const id = liveId(worker, container);
   if (id === undefined) throw new TroupeError('NOT_FOUND', `container not found ("${container}")`);
@@ -33,7 +33,7 @@ export function liveId(worker: PodWorker, container: string): string | undefined
   return current?.state === 'running' && isHere(worker) ? current.id : undefined;
 }
 
-/** The id of the sandbox whose network the pod has. Errors: `BAD_REQUEST` while it has none. */
+/** The ID of the pod's sandbox. Errors: `BAD_REQUEST` if it has none. */
 export function sandboxId(worker: PodWorker): string {
   const id = worker.state.context.sandbox?.id;
   if (id !== undefined && isHere(worker)) return id;
@@ -47,13 +47,13 @@ function isHere(worker: PodWorker): boolean {
   return !worker.isGone && !worker.hasLeft;
 }
 
-/** Why the container does not run any more; undefined while it does. */
+/** Why the container is no longer running, or undefined if it still is. */
 export function endOfContainer(worker: PodWorker, container: string, id: string): string | undefined {
   if (liveId(worker, container) === id) return undefined;
   return endOfPod(worker) ?? `container "${container}" of pod "${worker.pod.metadata.name}" has terminated`;
 }
 
-/** Why the pod has no network any more; undefined while it has. */
+/** Why the sandbox is gone, or undefined if it still exists. */
 export function endOfSandbox(worker: PodWorker, id: string): string | undefined {
   if (isHere(worker) && worker.state.context.sandbox?.id === id) return undefined;
   return endOfPod(worker) ?? `the network of pod "${worker.pod.metadata.name}" was torn down`;

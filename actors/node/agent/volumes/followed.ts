@@ -1,5 +1,5 @@
-// The objects that one pod's volumes are made from: followed while the pod is here, read when needed.
-// Keeps no value of a ConfigMap or Secret.
+// Watches the objects that one pod's volumes are projected from, and reads them on demand. ConfigMap and Secret values
+// are not cached.
 import { keyOf } from '../../../../messaging/identity.ts';
 import type { KubeObject } from '../../../../schemas/object.ts';
 import type { Reference, ReferencedPlural, References } from '../../ports/references.ts';
@@ -28,7 +28,7 @@ export class FollowedObjects {
     }
   }
 
-  /** Reads these objects; the answer finds them by name. Rejects when the cluster does not answer. */
+  /** Reads the objects and returns a lookup function. Rejects if the cluster is unreachable. */
   async read(
     references: readonly Reference[],
   ): Promise<(plural: ReferencedPlural, name: string) => KubeObject | undefined> {
@@ -43,13 +43,13 @@ export class FollowedObjects {
     return (plural, name) => found.get(`${plural}/${name}`);
   }
 
-  /** The pod is known here: what the cluster knows better of it can wait until the cluster answers. */
+  /** Falls back to the last known pod, since newer metadata can wait until the cluster is reachable. */
   private async newestPod(reference: Reference): Promise<KubeObject | undefined> {
     this.pod = await this.references.get(reference).catch(() => this.pod);
     return this.pod;
   }
 
-  /** Runs the work unless it runs; then once more after it, however often it is asked for. */
+  /** Runs `work`. Calls made while it is running are coalesced into one more run. */
   async oneAtATime(work: () => Promise<void>): Promise<void> {
     this.isWanted = true;
     this.running ??= this.run(work).finally(() => {

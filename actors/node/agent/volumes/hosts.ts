@@ -1,4 +1,4 @@
-// The text of a pod's /etc/hosts, as Kubernetes writes it. Pure.
+// Generates a pod's /etc/hosts as Kubernetes does. Pure.
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import { hostnameOf, qualifiedNameOf } from '../pod/hostname.ts';
 
@@ -15,7 +15,7 @@ const OWN = [
 export interface PodNetwork {
   readonly clusterDomain: string;
   readonly ips: readonly string[];
-  /** The machine's own file, for pods in its network. */
+  /** The content of the machine's /etc/hosts, for pods on the host network. */
   readonly machine: string;
 }
 

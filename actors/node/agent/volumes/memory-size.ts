@@ -1,5 +1,5 @@
-// How much a volume in memory may hold: the least of what it asks for, what the pod may use, and what the node has; as
-// Kubernetes sizes them. Pure.
+// Sizes a memory-backed volume as Kubernetes does: the smallest of its size limit, the pod's memory limit and the
+// node's memory. Pure.
 
 import { containersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
@@ -11,7 +11,7 @@ export function memorySizeBytes(pod: Pod, { emptyDir }: Volume, nodeBytes: numbe
   return Math.min(nodeBytes, podLimitBytes(pod), asked > 0 ? asked : Number.POSITIVE_INFINITY);
 }
 
-/** No bound when one of its containers has none. */
+/** Unlimited if any container has no limit. */
 function podLimitBytes(pod: Pod): number {
   const limits = containersOf(pod.spec).map(({ resources }) => resources?.limits?.memory);
   return limits.reduce(

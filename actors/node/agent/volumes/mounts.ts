@@ -1,5 +1,5 @@
-// What a container gets mounted of its pod's volumes, in the order of its spec. Decides paths, modes and propagation;
-// parts of volumes it has pinned by the port. What cannot be mounted is a ConfigProblem of the container.
+// Builds a container's volume mounts in spec order, with their paths, modes and propagation. A subPath is bind-mounted
+// through the Volumes port. An invalid mount throws a `ConfigProblem`.
 import { posix } from 'node:path';
 import type { Container, VolumeMount } from '../../../../schemas/pod/container.ts';
 import { containersOf } from '../../../../schemas/pod/containers.ts';
@@ -42,7 +42,7 @@ export async function volumeMounts(volumes: Volumes, mounted: MountedFor): Promi
   return mounts;
 }
 
-/** Volumes of files are mounted read-only, where runc cannot create the mount points of nested volumes. */
+/** Projected volumes are read-only, so runc cannot create the mount points of nested volumes in them. */
 async function createMountPoints(volumes: Volumes, pod: Pod, mounts: readonly Mount[]): Promise<void> {
   const folders = (pod.spec?.volumes ?? []).filter(isOfFiles).map((one) => folderOf(pod.metadata.uid!, one));
   for (const inner of mounts) {
@@ -69,7 +69,7 @@ export function nestedMountPoints({ spec }: Pod, { name }: Volume): string[] {
   );
 }
 
-/** Devices that a container gets as they are. */
+/** The raw block devices of a container. */
 export function volumeDevices(volumes: Volumes, pod: Pod, container: Container): Device[] {
   return (container.volumeDevices ?? []).map(({ name, devicePath }) => {
     const volume = volumeNamed(pod, container, name);
@@ -87,7 +87,7 @@ function volumeNamed(pod: Pod, container: Container, wanted: string): Volume {
   throw new ConfigProblem(`cannot find volume "${wanted}" to mount into container "${container.name}"`);
 }
 
-/** As in Kubernetes, a path that is not absolute counts from the root. */
+/** As in Kubernetes, a relative path is resolved from the root. */
 const absolutePath = (path: string) => (path.startsWith('/') ? path : `/${path}`);
 
 interface Placed {
@@ -104,7 +104,7 @@ async function placeOf(volumes: Volumes, mounted: MountedFor, placed: Placed): P
   if (subPath === '') return source;
   const target = `${podFolder(pod.metadata.uid!)}/parts/${container.name}/${index}`;
   try {
-    // A path that says nothing, such as `.`, is the volume itself.
+    // A subPath such as `.` refers to the volume itself.
     return partsOf(subPath).length === 0 ? source : await volumes.bind(source, subPath, target);
   } catch (error) {
     const what = `failed to prepare subPath for volumeMount "${mount.name}" of container "${container.name}"`;

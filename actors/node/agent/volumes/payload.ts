@@ -1,5 +1,5 @@
-// The files of a volume, worked out from the pod and the objects it refers to, in Kubernetes' words where something is
-// missing. Pure. Values of Secrets pass through; no error ever holds one.
+// Computes the files of a projected volume from the pod and the objects that it references, with kubelet's error
+// messages. Pure. Errors never contain a Secret's value.
 import type { KubeObject } from '../../../../schemas/object.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume, VolumeProjection } from '../../../../schemas/pod/volume.ts';
@@ -15,11 +15,11 @@ export interface PayloadView {
   readonly place: PodPlace;
   /** The volume's ServiceAccount tokens by path. */
   readonly tokens?: ReadonlyMap<string, string>;
-  /** The object as the cluster holds it, undefined when there is none. */
+  /** Returns the object, or undefined if it does not exist. */
   object(plural: ReferencedPlural, name: string): KubeObject | undefined;
 }
 
-/** Throws a {@link VolumeProblem} when something is missing that is not optional. Later sources win. */
+/** Throws a {@link VolumeProblem} if a required object or key is missing. Later sources override earlier ones. */
 export function payloadOf(volume: Volume, view: PayloadView): Payload {
   const { configMap, secret, downwardAPI, projected } = volume;
   const source = configMap ?? secret ?? downwardAPI ?? projected;
@@ -68,7 +68,7 @@ function downwardText({ fieldRef, resourceFieldRef }: DownwardFile, view: Payloa
   return text;
 }
 
-/** The pod as the node took it, with the metadata that the cluster holds of it now. */
+/** The pod that the node accepted, with its latest metadata from the cluster. */
 function newest({ pod, object }: PayloadView): Pod {
   const metadata = object('pods', pod.metadata.name)?.metadata;
   return metadata?.uid === pod.metadata.uid ? { ...pod, metadata: metadata! } : pod;
@@ -82,7 +82,7 @@ interface Keyed {
 
 interface Given {
   readonly object: KubeObject | undefined;
-  /** Words of the errors. */
+  /** Terms for the error messages. */
   readonly kind: string;
   readonly keys: string;
   readonly key: string;

@@ -1,6 +1,6 @@
-// The volumes of one pod on its node: makes them before the pod's sandbox, says what each container gets mounted,
-// keeps files of ConfigMaps and Secrets as the cluster has them, looks at limits, and removes everything in the end.
-// What it makes outlives the agent; everything may be done again over what is there.
+// Manages the volumes of one pod: sets them up before the sandbox, provides each container's mounts, keeps ConfigMap
+// and Secret files up to date, monitors size limits, and tears everything down. Volumes survive an agent restart, and
+// every operation is idempotent.
 
 import { backOff } from '../../../../schemas/back-off.ts';
 import { hasCode } from '../../../../schemas/errors.ts';
@@ -36,7 +36,7 @@ import { PodTokens, withSimulatedRootCa } from './tokens.ts';
 const DIRECTORY_MODE = 0o777;
 const HOSTS = '/etc/hosts';
 const HOSTS_MODE = 0o644;
-/** Of making volumes at once, when objects change meanwhile. */
+/** Immediate setup attempts if referenced objects change during setup. */
 const MOST_ATTEMPTS = 3;
 const RETRY_FIRST_MS = 500;
 const RETRY_MOST_MS = 60_000;
@@ -46,13 +46,13 @@ export interface PodVolumesOptions {
   readonly pod: () => Pod;
   readonly signal: () => AbortSignal;
   note(type: 'Normal' | 'Warning', reason: string, message: string): void;
-  /** Something that was missing may be there now. */
+  /** Called when a missing object may have appeared. */
   onChange(): void;
-  /** The pod has to end. */
+  /** Called when a volume exceeds its size limit, so the pod must be evicted. */
   onExceeded(message: string): void;
 }
 
-/** What a container is made in. */
+/** The container run to provide mounts for. */
 export interface MountPlace {
   readonly container: Container;
   readonly attempt: number;
@@ -61,7 +61,7 @@ export interface MountPlace {
 }
 
 export class PodVolumes {
-  /** A pod from before the agent's start restarts while no host answers, and gets a new token later. */
+  /** An adopted pod can restart while no host is reachable, and gets a new token later. */
   isAdopted = false;
   private readonly options: PodVolumesOptions;
   private readonly objects: FollowedObjects;
@@ -69,7 +69,7 @@ export class PodVolumes {
   private isPrepared = false;
   private preparing: Promise<void> | undefined;
   private isWatching = false;
-  /** An object changed while volumes were being made. */
+  /** A referenced object changed during setup. */
   private hasNews = false;
   private isOver = false;
 
@@ -80,8 +80,8 @@ export class PodVolumes {
   }
 
   /**
-   * Makes all volumes, or what is missing of them; once, however many ask meanwhile. Rejects when one cannot be had; an
-   * Event says which and why.
+   * Sets up all volumes that are not ready. Concurrent calls share one attempt. If a volume fails, records an Event
+   * with the reason and rejects.
    */
   prepare(): Promise<void> {
     if (this.isPrepared) return Promise.resolve();
@@ -96,7 +96,7 @@ export class PodVolumes {
     this.isPrepared = false;
   }
 
-  /** Goes on with volumes that a former agent made, in its own time. */
+  /** Resumes the volumes that a previous agent set up, retrying with back-off. */
   async resume(): Promise<void> {
     const { node, signal } = this.options;
     for (let attempt = 0; !this.isOver && !signal().aborted; attempt += 1) {
@@ -108,7 +108,7 @@ export class PodVolumes {
     }
   }
 
-  /** Throws a ConfigProblem for what cannot be mounted. */
+  /** Throws a `ConfigProblem` if a volume cannot be mounted. */
   async mountsOf(place: MountPlace): Promise<Mount[]> {
     const { node } = this.options;
     // A volume may have been unmounted since the last container started.
@@ -124,7 +124,7 @@ export class PodVolumes {
     return isCovered ? mounts : [...mounts, await this.hosts(place)];
   }
 
-  /** What each emptyDir on disk takes up. */
+  /** The usage of each disk-backed emptyDir. */
   async usage(): Promise<VolumeUsage[]> {
     const onDisk = mountedVolumes(this.pod).filter(
       ({ emptyDir }) => emptyDir && emptyDir.medium !== 'Memory',
@@ -137,7 +137,7 @@ export class PodVolumes {
     );
   }
 
-  /** The pod has ended: its volumes go, the messages of its containers stay. */
+  /** Removes the volumes of a terminated pod, but keeps its termination messages. */
   async release(): Promise<void> {
     this.end();
     const { volumes } = this.options.node;
@@ -162,14 +162,14 @@ export class PodVolumes {
     await this.options.node.volumes.remove(podFolder(this.uid));
   }
 
-  /** The agent lets go of the pod; nothing is touched. */
+  /** Stops watching and leaves the volumes in place. */
   leave(): void {
     this.end();
   }
 
   private async makeAll(): Promise<void> {
     const volumes = mountedVolumes(this.pod);
-    // Followed first and read then, so that nothing falls between.
+    // Watches before reading, so that no change is missed.
     this.objects.follow(volumes.flatMap((volume) => referencesOf(this.pod, volume)));
     for (let attempt = 1; !this.isPrepared; attempt += 1) {
       this.hasNews = false;
@@ -178,7 +178,7 @@ export class PodVolumes {
       if (!failed) this.isPrepared = true;
       else if (!this.hasNews || attempt === MOST_ATTEMPTS) throw failed.reason;
     }
-    // One may have changed after it was read, while another was still being made.
+    // An object may have changed after it was read, while another volume was still being set up.
     if (this.hasNews) void this.refresh();
     this.watchLimits();
   }
@@ -217,7 +217,7 @@ export class PodVolumes {
   private async make(volume: Volume): Promise<void> {
     const { node } = this.options;
     const { emptyDir, hostPath } = volume;
-    // Its containers are refused, with the reason.
+    // The pod's containers fail later with the reason.
     if (unprovided(volume) !== undefined) return;
     if (hostPath) return node.volumes.checkHostPath(hostPath.path, hostPath.type ?? '');
     if (isAttached(volume)) return this.attach(volume);
@@ -235,7 +235,7 @@ export class PodVolumes {
     if (isOfFiles(volume)) await this.publish(volume);
   }
 
-  /** What the pod had before it keeps while the cluster cannot be asked. */
+  /** While the cluster is unreachable, the pod keeps the volume that it was granted before. */
   private async attach(volume: Volume): Promise<void> {
     const { references, storage } = this.options.node;
     const { pod, uid } = this;
@@ -282,7 +282,7 @@ export class PodVolumes {
     else this.options.onChange();
   }
 
-  /** Brings files up to date with their objects. What cannot be had leaves the files as they are. */
+  /** Updates projected files from their objects. If an object cannot be read, the files stay unchanged. */
   async refresh(): Promise<void> {
     const { node, signal } = this.options;
     await this.objects.oneAtATime(async () => {
@@ -295,7 +295,7 @@ export class PodVolumes {
         for (const [index, outcome] of outcomes.entries()) {
           if (outcome.status === 'rejected') this.tellStale(volumes[index]!, outcome.reason);
         }
-        // Whoever misses an object hears when it is there again.
+        // A missing object needs no retry, because the watch reports when it reappears.
         if (reasons.every((reason) => reason instanceof VolumeProblem)) return;
         await node.clock.sleep(backOff(attempt, RETRY_FIRST_MS, RETRY_MOST_MS), signal());
       }

@@ -1,5 +1,5 @@
-// Looks now and then at how much the emptyDirs of one pod hold: nothing stops a container from writing more than the
-// limit. It only tells; that the pod has to end is decided elsewhere. Volumes in memory are bounded by their mount.
+// Periodically measures one pod's emptyDirs and reports one that exceeds its size limit, since nothing blocks the
+// writes themselves. The caller evicts the pod. Memory-backed volumes are limited by their mount.
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { Volume } from '../../../../schemas/pod/volume.ts';
 import { bytesOf } from '../../../../schemas/quantity.ts';
@@ -13,14 +13,14 @@ export interface VolumeUsage {
 
 export interface SizeWatch {
   readonly node: Pick<NodeScope, 'clock' | 'limits' | 'trace'>;
-  /** Aborted when the agent leaves the pod. */
+  /** Aborted when the agent detaches from the pod. */
   readonly signal: AbortSignal;
   readonly isOver: () => boolean;
   readonly usage: () => Promise<readonly VolumeUsage[]>;
   readonly onExceeded: (message: string) => void;
 }
 
-/** Ends with the pod, or when one of its volumes holds too much. Never rejects. */
+/** Runs until the pod terminates or a volume exceeds its limit. Never rejects. */
 export async function watchSizes(pod: Pod, watch: SizeWatch): Promise<void> {
   const { node, signal, isOver, usage, onExceeded } = watch;
   const limited = mountedVolumes(pod).filter(isLimited);

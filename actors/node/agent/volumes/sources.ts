@@ -1,5 +1,5 @@
-// Which volumes of a pod there are to prepare, of what make each is, where it lies and which objects it takes its
-// files from. Pure.
+// Classifies a pod's volumes: which need setup, their type and folder, and the objects that their files come from.
+// Pure.
 
 import { allContainersOf } from '../../../../schemas/pod/containers.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
@@ -11,7 +11,7 @@ import { claimPath } from '../storage/claims.ts';
 
 const FOLDER = 'pods';
 
-/** The sources that this node can provide; the others are refused by name. */
+/** The volume sources that the agent supports. Others are rejected with their field name. */
 const PROVIDED = [
   'emptyDir',
   'hostPath',
@@ -26,13 +26,13 @@ const PROVIDED = [
 ] as const;
 const PROJECTED = ['configMap', 'secret', 'downwardAPI', 'serviceAccountToken'] as const;
 
-/** Folders below the volumes' directory that hold one pod's. */
+/** A pod's folders, relative to the volumes directory. */
 export const podFolder = (uid: string) => `${FOLDER}/${uid}`;
 export const memoryFolder = (uid: string) => `${IN_MEMORY}/${uid}`;
-/** The folders in which each pod has its own. */
+/** The folders that have a subfolder per pod. */
 export const POD_FOLDERS: readonly string[] = [FOLDER, IN_MEMORY];
 
-/** Volumes that a container uses; the others are never looked at, as in Kubernetes. */
+/** The volumes that some container uses. The others are ignored, as in Kubernetes. */
 export function mountedVolumes(pod: Pod): readonly Volume[] {
   const used = new Set(
     allContainersOf(pod.spec).flatMap(({ volumeMounts = [], volumeDevices = [] }) =>
@@ -42,7 +42,7 @@ export function mountedVolumes(pod: Pod): readonly Volume[] {
   return (pod.spec?.volumes ?? []).filter(({ name }) => used.has(name));
 }
 
-/** The field that asks for what this node cannot provide, or undefined. */
+/** The field that requests an unsupported volume source, or undefined. */
 export function unprovided(volume: Volume): string | undefined {
   const source = Object.keys(volume).find((key) => key !== 'name');
   if (source !== undefined && !(PROVIDED as readonly string[]).includes(source)) return source;
@@ -57,17 +57,17 @@ export function unprovided(volume: Volume): string | undefined {
   return undefined;
 }
 
-/** True for volumes whose files come from objects; containers can only read them. */
+/** True for volumes whose files are projected from objects. They are mounted read-only. */
 export function isOfFiles({ configMap, secret, downwardAPI, projected }: Volume): boolean {
   return [configMap, secret, downwardAPI, projected].some((source) => source !== undefined);
 }
 
-/** True for what lies on the machine's storage, and outlives the pod. */
+/** True for volumes that are attached through the storage driver. */
 export function isAttached({ persistentVolumeClaim, ephemeral, nfs, csi }: Volume): boolean {
   return (persistentVolumeClaim ?? ephemeral ?? nfs ?? csi) !== undefined;
 }
 
-/** Whatever holds a Secret's value or a token lies in memory. */
+/** The volume's folder. Volumes with Secrets or tokens are kept in memory. */
 export function folderOf(uid: string, volume: Volume): string {
   if (isAttached(volume)) return claimPath(uid, volume);
   const isSecret =
@@ -75,7 +75,7 @@ export function folderOf(uid: string, volume: Volume): string {
   return isSecret ? `${memoryFolder(uid)}/${volume.name}` : `${podFolder(uid)}/volumes/${volume.name}`;
 }
 
-/** A volume's sources of files in order, whatever its make. */
+/** A volume's file sources in order, as projections. */
 export function projectionsOf(volume: Volume): readonly VolumeProjection[] {
   const { configMap, secret, downwardAPI, projected } = volume;
   if (projected) return projected.sources ?? [];
@@ -96,7 +96,7 @@ export function referencesOf(pod: Pod, volume: Volume): Reference[] {
   });
 }
 
-/** Labels and annotations are all of a pod that its files show and its users may change. */
+/** Labels and annotations are the only projected pod fields that users can change. */
 function showsMetadata({ downwardAPI }: VolumeProjection): boolean {
   return (downwardAPI?.items ?? []).some(({ fieldRef }) =>
     /^metadata\.(labels|annotations)/.test(fieldRef?.fieldPath ?? ''),

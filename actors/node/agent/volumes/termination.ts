@@ -1,5 +1,5 @@
-// The message a container leaves when it ends: a file that it may write, or the end of what it logged. Bounds, and
-// which of the two counts, are Kubernetes'. What a run needs for that is found again from the runtime's labels alone.
+// A container's termination message: the file that it wrote, or the tail of its log. Limits and precedence follow
+// Kubernetes. The files are located from the runtime's labels alone.
 import type { Container } from '../../../../schemas/pod/container.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 import type { ContainerStatus, Mount } from '../../ports/runtime.ts';
@@ -14,10 +14,10 @@ import { podFolder } from './sources.ts';
 const MOST_BYTES = 4_096;
 const MOST_LOG_BYTES = 2_048;
 const MOST_LOG_LINES = 80;
-/** Room for what the log says around each line. */
+/** Leaves room for each log line's prefix. */
 const LOG_WINDOW_BYTES = 16 * 1_024;
 const DEFAULT_PATH = '/dev/termination-log';
-/** Whoever the container runs as may write it. */
+/** Writable by any user that the container runs as. */
 const FILE_MODE = 0o666;
 const FALL_BACK = 'FallbackToLogsOnError';
 
@@ -30,7 +30,7 @@ interface Run {
 const folderOf = ({ uid, container }: Omit<Run, 'attempt'>) => `${podFolder(uid)}/ends/${container}`;
 const fileOf = (run: Run) => `${folderOf(run)}/${run.attempt}`;
 
-/** Makes the file of a run; that of the run before the last one goes. */
+/** Creates the message file of a run, and removes the one from two runs earlier. */
 export async function mountMessage(volumes: Volumes, container: Container, run: Run): Promise<Mount> {
   await volumes.writeFile(fileOf(run), new Uint8Array(0), FILE_MODE);
   if (run.attempt > 1) await volumes.remove(fileOf({ ...run, attempt: run.attempt - 2 }));
@@ -40,7 +40,7 @@ export async function mountMessage(volumes: Volumes, container: Container, run: 
   };
 }
 
-/** The runtime's own message and what the container left, together; the runtime's alone while it runs. */
+/** The runtime's message followed by the container's. Only the runtime's while the container is running. */
 export async function messageOf(
   node: Pick<NodeScope, 'files' | 'volumes' | 'trace'>,
   status: ContainerStatus,
@@ -69,7 +69,7 @@ async function endOfLog({ files }: Pick<NodeScope, 'files'>, status: ContainerSt
   const path = `${logFolderOf({ metadata } as Pod)}/${logPathOf(name, attempt)}`;
   const sizeBytes = (await files.sizeBytes(path)) ?? 0;
   const offset = Math.max(0, sizeBytes - LOG_WINDOW_BYTES);
-  // The first line may be cut; then it is no line of the format, and is left out.
+  // The first line may be cut off. It is then malformed and skipped.
   const shown = new LogView({ timestamps: false }).show(
     await files.readRange(path, offset, LOG_WINDOW_BYTES),
   );

@@ -1,4 +1,4 @@
-// Answers of other servers, for as long as they may be remembered; the least recently asked for leave when it is full.
+// An LRU cache of responses from upstream DNS servers. An entry expires with its TTL.
 import type { Clock } from '../../../../../messaging/ports.ts';
 import { age, lifetimeOf } from '../../../drivers/dns/bytes.ts';
 
@@ -18,7 +18,7 @@ interface Entry {
 export class AnswerCache {
   private readonly clock: Clock;
   private readonly limits: CacheLimits;
-  /** The one that was asked for last is last. */
+  /** Ordered from least to most recently used. */
   private readonly entries = new Map<string, Entry>();
   private bytes = 0;
 
@@ -31,7 +31,7 @@ export class AnswerCache {
     return this.entries.size;
   }
 
-  /** A copy, with the time taken off that it has been here. */
+  /** Returns a copy of the response, with its TTLs reduced by the time it has been cached. */
   get(key: string): Uint8Array | undefined {
     const entry = this.entries.get(key);
     if (!entry) return undefined;

@@ -1,5 +1,5 @@
-// Answers one question: from the cluster's zone, which takes no time, or from the machine's servers. Bytes in, bytes
-// out, whatever comes in; it knows no sockets.
+// Answers a DNS query from the cluster zone in memory, or forwards it to the upstream servers. Takes and returns raw
+// bytes, tolerates malformed input and uses no sockets.
 import type { Trace } from '../../../../../messaging/ports.ts';
 import { isTruncated } from '../../../drivers/dns/bytes.ts';
 import {
@@ -15,7 +15,7 @@ import type { Way } from '../../../ports/dns-sockets.ts';
 import type { Forwarder } from './forward.ts';
 import type { Zone } from './zone.ts';
 
-/** Kinds of questions that no resolver of a pod needs: copies of the whole zone. */
+/** Zone transfers, which a pod's resolver never needs. */
 const REFUSED: ReadonlySet<string> = new Set(['AXFR', 'IXFR']);
 
 export interface DeskOptions {
@@ -31,7 +31,7 @@ export class NameDesk {
     this.options = options;
   }
 
-  /** Undefined: it is not answered. */
+  /** Returns the encoded response, or undefined if the message is to be dropped. */
   async answer(bytes: Uint8Array, way: Way): Promise<Uint8Array | undefined> {
     const read = readQuery(bytes);
     if (!read || 'refusal' in read) return read?.refusal;
@@ -61,7 +61,9 @@ export class NameDesk {
     return finished(query, message, way);
   }
 
-  /** Resolvers of pods follow no aliases: what the outside says of one is said along. */
+  /**
+   * Appends the upstream records of an external CNAME target, because the stub resolvers in pods do not follow CNAMEs.
+   */
   private async completed(query: Query, name: string, known: Answer, way: Way): Promise<Answer> {
     const message = await this.options.forwarder.ask(redirected(query, name), way);
     if (!message) return known;
@@ -70,7 +72,7 @@ export class NameDesk {
   }
 }
 
-/** RFC 8482: everything there is of a name is nobody's to ask for. */
+/** The minimal response to an ANY query (RFC 8482). */
 function minimal(name: string): Answer {
   return { rcode: RCODE.NOERROR, answers: [{ name, type: 'HINFO', data: { cpu: 'RFC8482', os: '' } }] };
 }

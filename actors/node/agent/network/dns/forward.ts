@@ -1,6 +1,7 @@
-// Names that are not the cluster's: asked of the machine's own servers, one after the other, and remembered for as long
-// as they say. What several ask at one time is asked once, so that a way that leads back here ends here. Bounded in
-// number and time; it never asks itself, and takes only what answers its question.
+// Forwards queries for names outside the cluster to the machine's upstream servers, tries them in order and caches
+// responses for their TTL. Identical concurrent queries share one upstream request, which also breaks forwarding loops.
+// Requests are limited in number and duration. The forwarder skips its own addresses and accepts only responses that
+// match the query.
 import type { Clock, Random } from '../../../../../messaging/ports.ts';
 import { FLAG, isTruncated, questionEnd, viewOf } from '../../../drivers/dns/bytes.ts';
 import type { DnsLimits } from '../../../drivers/dns/limits.ts';
@@ -13,9 +14,9 @@ export interface ForwarderOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly sockets: NameSockets;
-  /** The machine's servers, as they are now. */
+  /** Returns the machine's current upstream servers. */
   readonly servers: () => readonly string[];
-  /** Addresses at which the question would come back. */
+  /** Returns this server's own addresses. Forwarding to them would loop. */
   readonly own: () => readonly string[];
   readonly limits: DnsLimits;
 }
@@ -32,7 +33,10 @@ export class Forwarder {
     this.cache = new AnswerCache(options.clock, options.limits.cache);
   }
 
-  /** The answer of a server, its id and bits to be made ours; undefined when nobody answered in time. */
+  /**
+   * Returns an upstream or cached response, or undefined if no server responded in time. The caller must rewrite its ID
+   * and flags.
+   */
   async ask(query: Query, way: Way): Promise<Uint8Array | undefined> {
     const key = keyOf(query);
     const known = this.cache.get(key);
@@ -51,7 +55,7 @@ export class Forwarder {
   }
 
   private async askAndRemember(key: string, query: Query, way: Way): Promise<Uint8Array | undefined> {
-    // It is known to be under way before anybody can hear of it.
+    // Yield, so that the request is registered as in flight before it is sent and can loop back.
     await Promise.resolve();
     const message = await this.askAll(query, way);
     if (message && !isTruncated(message)) this.remember(key, message);
@@ -62,11 +66,11 @@ export class Forwarder {
     try {
       this.cache.set(key, message);
     } catch {
-      // What cannot be read whole is passed on as it is, once.
+      // A response that cannot be fully parsed is returned unchanged and not cached.
     }
   }
 
-  /** The first answer that says something; else one that says that it cannot. */
+  /** Returns the first NOERROR or NXDOMAIN response, or else the first error response. */
   private async askAll(query: Query, way: Way): Promise<Uint8Array | undefined> {
     const { clock, servers, own, limits } = this.options;
     const mine = own();
@@ -99,7 +103,7 @@ function keyOf({ rawQuestion, flags, edns }: Query): string {
   return `${edns?.isDnssec === true} ${flags & FLAG.checkingOff} ${question}`;
 }
 
-/** Its id, and the very question, in letters of any size. */
+/** Whether the message is a response with the same ID and the same question, ignoring case. */
 function isAnswerTo({ rawQuestion }: Query, id: number, bytes: Uint8Array): boolean {
   const lower = (part: Uint8Array) => Buffer.from(part).toString('latin1').toLowerCase();
   try {

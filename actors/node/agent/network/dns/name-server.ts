@@ -1,6 +1,6 @@
-// The name server of a node: puts zone, forwarder and sockets together and keeps it listening at the first address of
-// the node's range of pod addresses, which the node and its pods reach and no other machine's pods ask. When it cannot
-// listen it says so and tries again; pods are told its address all the same.
+// A node's cluster DNS server: connects the zone, the forwarder and the sockets. It listens on the first address of the
+// node's pod CIDR, which only this node and its pods query. If it cannot listen, it records an Event and retries; pods
+// get its address regardless.
 
 import type { Random } from '../../../../../messaging/ports.ts';
 import { backOff } from '../../../../../schemas/back-off.ts';
@@ -36,12 +36,12 @@ export class NameServer {
     this.desk = new NameDesk({ zone: this.zone, forwarder, trace });
   }
 
-  /** What pods are told; none before the node has a range of addresses. */
+  /** The nameservers for pods' resolv.conf. Empty until the node has a pod CIDR. */
   get servers(): readonly string[] {
     return this.address === undefined ? [] : [this.address];
   }
 
-  /** Listens at this address and no other from now on. Resolves when it does, or when it has failed once. */
+  /** Moves the listener to this address. Resolves when it listens or the first attempt has failed. */
   async open(address: string): Promise<void> {
     if (this.address === address) return;
     this.address = address;
@@ -50,7 +50,7 @@ export class NameServer {
     if (!(await this.listen(address))) void this.keepTrying(address);
   }
 
-  /** Resolves when the place is free. */
+  /** Resolves when the port is released. */
   async stop(): Promise<void> {
     this.address = undefined;
     this.zone.stop();

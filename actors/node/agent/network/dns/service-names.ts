@@ -1,4 +1,5 @@
-// The names of one Service, from the Service and its EndpointSlices, by the Kubernetes DNS specification 1.1.0. Pure.
+// Derives the DNS names of one Service from the Service and its EndpointSlices, following the Kubernetes DNS
+// specification 1.1.0. Pure.
 import { isHeadless } from '../../../../../schemas/service/defaults.ts';
 import type { Endpoint, EndpointSlice } from '../../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';
@@ -8,24 +9,24 @@ export interface NamedPort {
   /** `tcp`, `udp` or `sctp`. */
   readonly protocol: string;
   readonly port: number;
-  /** Names of the endpoints that have it; undefined: it is the Service's own. */
+  /** Hostnames of the endpoints that serve this port. Undefined if the port is on the cluster IP. */
   readonly hosts?: readonly string[];
 }
 
 export interface ServiceNames {
-  /** Addresses of the name itself: that of the Service, or those of its endpoints. IPv6 where a user wrote them. */
+  /** The cluster IP, or the endpoint addresses of a headless Service. User-written endpoints can be IPv6. */
   readonly addresses: readonly string[];
-  /** What an ExternalName is another name for. */
+  /** The CNAME target of an ExternalName Service. */
   readonly external?: string;
-  /** Addresses of endpoints by their names below the Service. */
+  /** Endpoint addresses by hostname. */
   readonly hosts: ReadonlyMap<string, readonly string[]>;
-  /** Those with a name. */
+  /** Only named ports, which get SRV records. */
   readonly ports: readonly NamedPort[];
-  /** Names below the Service, by the address whose name they are; '' is the Service itself. */
+  /** Hostnames by address, for PTR records. '' stands for the Service itself. */
   readonly reverse: ReadonlyMap<string, readonly string[]>;
 }
 
-/** Undefined for a Service that has no name now: without an address, or headless and without endpoints. */
+/** Returns undefined if the Service has no DNS records: it has no cluster IP, or is headless without endpoints. */
 export function namesOf(
   service: Service | undefined,
   slices: readonly EndpointSlice[],
@@ -70,7 +71,7 @@ export function namesOf(
   return { addresses: [address], hosts, ports: own, reverse: new Map([[address, ['']]]) };
 }
 
-/** Kubernetes takes longer labels here than there can be in DNS. */
+/** Checks DNS length limits, because Kubernetes accepts longer labels in an external name than DNS allows. */
 function isName(text: string): boolean {
   return text.length <= 253 && text.split('.').every(({ length }) => length > 0 && length <= 63);
 }

@@ -1,5 +1,6 @@
-// The cluster's names, by the Kubernetes DNS specification 1.1.0: answers what is asked of the cluster's domain and of
-// addresses in it. It follows Services as the node knows them; a change of one costs that one. Pure otherwise.
+// The cluster's DNS zone, following the Kubernetes DNS specification 1.1.0. Answers queries for the cluster domain and
+// reverse queries for its addresses. It watches the node's view of Services and recomputes only the Service that
+// changed. Does no I/O.
 
 import {
   type Answer,
@@ -15,23 +16,23 @@ import { namesOf, type ServiceNames } from './service-names.ts';
 
 const SPECIFICATION = '1.1.0';
 const REVERSE = '.arpa';
-/** Aliases of aliases that are followed. */
+/** Maximum length of a CNAME chain. */
 const MOST_ALIASES = 8;
 
 export interface ZoneOptions {
   readonly view: ServiceView;
-  /** `cluster.local`. */
+  /** The cluster domain, such as `cluster.local`. */
   readonly domain: string;
-  /** Of the name server itself; undefined while it has none. */
+  /** Returns the DNS server's own address, or undefined while it has none. */
   readonly address: () => string | undefined;
 }
 
 export interface ZoneAnswer extends Answer {
-  /** The name outside the cluster at which its aliases end. */
+  /** The name outside the cluster that ends the CNAME chain. */
   readonly outside?: string;
 }
 
-/** What there is of one name, by kind. */
+/** The records of one name, by type. */
 interface Content {
   readonly A?: readonly string[];
   readonly AAAA?: readonly string[];
@@ -43,14 +44,14 @@ interface Content {
   readonly TXT?: readonly (readonly string[])[];
 }
 
-/** A name that only others stand below. */
+/** An empty non-terminal: a name that has subdomains but no records. */
 const BARE: Content = {};
 
 export class Zone {
   private readonly options: ZoneOptions;
-  /** By namespace, then by name. */
+  /** Keyed by namespace, then by Service name. */
   private readonly services = new Map<string, Map<string, ServiceNames>>();
-  /** Names by the name of their address, such as `10.0.96.10.in-addr.arpa`. */
+  /** PTR targets by reverse name, such as `10.0.96.10.in-addr.arpa`. */
   private readonly reverse = new Map<string, Map<string, readonly string[]>>();
   private serial = 1;
   private turn = 0;
@@ -67,13 +68,13 @@ export class Zone {
     this.stopListening();
   }
 
-  /** Undefined for a name that is none of the cluster's. */
+  /** Returns undefined for a name outside the cluster zone. */
   answer(question: Question): ZoneAnswer | undefined {
     const { domain } = this.options;
     const name = question.name.toLowerCase();
     if (name.endsWith(REVERSE)) return this.pointers(question, name);
     if (name !== domain && !name.endsWith(`.${domain}`)) return undefined;
-    // That there is no such name cannot be said yet.
+    // NXDOMAIN could be wrong until the view has synced.
     return this.options.view.isKnown ? this.found(question) : { rcode: RCODE.SERVFAIL };
   }
 
@@ -134,7 +135,7 @@ export class Zone {
   private recordsOf(name: string, type: string, content: Content): Record[] {
     const known = content[type as keyof Content] ?? [];
     const records = known.map((data) => ({ name, type, data }) as Record);
-    // Who takes the first of several takes another one each time.
+    // Rotate the records round-robin, because many clients use only the first.
     this.turn = (this.turn + 1) >>> 0;
     const first = records.length > 1 ? this.turn % records.length : 0;
     return [...records.slice(first), ...records.slice(0, first)];
@@ -156,7 +157,7 @@ export class Zone {
     return { rcode: RCODE.NOERROR, isOurs: true, answers, authorities };
   }
 
-  /** Of a name, without the domain; undefined when there is no such name. */
+  /** Returns the records of a name relative to the cluster domain, or undefined if the name does not exist. */
   private contentOf(name: string): Content | undefined {
     const { domain, address } = this.options;
     const server = `ns.dns.${domain}`;
@@ -169,7 +170,7 @@ export class Zone {
     return family === 'svc' ? this.serviceContent(namespace, path) : undefined;
   }
 
-  /** `path` from the Service downwards. */
+  /** `path` holds the labels in reverse order, starting with the Service name. */
   private serviceContent(namespace: string | undefined, path: readonly string[]): Content | undefined {
     if (namespace === undefined) return BARE;
     const services = this.services.get(namespace);
@@ -211,7 +212,7 @@ function byFamily(addresses: readonly string[]): Content {
   return { A: addresses.filter((one) => !isNewer(one)), AAAA: addresses.filter(isNewer) };
 }
 
-/** `10.96.0.10` → `10.0.96.10.in-addr.arpa`; of IPv6 all 32 digits. */
+/** `10.96.0.10` → `10.0.96.10.in-addr.arpa`. An IPv6 address expands to all 32 nibbles. */
 function pointerOf(address: string): string {
   if (!address.includes(':')) return `${address.split('.').reverse().join('.')}.in-addr.arpa`;
   const [head = [], tail = []] = address.split('::').map((part) => part.split(':').filter(Boolean));
@@ -221,7 +222,7 @@ function pointerOf(address: string): string {
   return `${[...digits].reverse().join('.')}.ip6.arpa`;
 }
 
-/** Any address has a name, whether there is such a pod or not: CoreDNS' `pods insecure`. */
+/** Resolves any dashed IP address without checking that the pod exists, like CoreDNS' `pods insecure`. */
 function podContent(
   namespace: string | undefined,
   [dashed, ...more]: readonly string[],

@@ -1,6 +1,5 @@
-// Tells load balancers that are not the cluster's own whether this node has pods of a Service, at its
-// healthCheckNodePort and in the words of kube-proxy. What is said is what is known when it is asked; only the ports
-// are kept up to date.
+// Serves each Service's healthCheckNodePort in kube-proxy's format, so that external load balancers know whether this
+// node has local endpoints. Responses are computed per request; only the set of open ports is reconciled.
 import { hasHealthPort } from '../../../../../schemas/service/defaults.ts';
 import { isStaying } from '../../../../../schemas/service/endpoint-slice.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';
@@ -14,7 +13,7 @@ export class HealthChecks {
   private readonly scope: Surroundings;
   private readonly doors: HealthDoors;
   private readonly delivery: Delivery;
-  /** Services by their ports. */
+  /** Service keys by port. */
   private readonly wanted = new Map<number, string>();
   private readonly ports = new Map<string, number>();
   private readonly open = new Map<number, HealthDoor>();

@@ -1,19 +1,19 @@
-// A NATS message as an HTTP request to a pod, and its answer as a message again: what stands behind the Service's name
-// in the subject is the path, headers are headers, the body is the body. Pure.
+// Converts a NATS message to an HTTP request to a pod, and the response back to a message. The subject's tokens after
+// the Service name become the path; headers and body carry over. Pure.
 import { errorHeaders, HEADER } from '../../../../../messaging/envelope.ts';
 import type { Headers, Message } from '../../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import type { PodAnswer, PodMessage, PodRequest } from '../../../ports/pod-requests.ts';
 
-/** Of one connection, or ours, and so not passed on in either direction. */
+/** Hop-by-hop, NATS and Troupe headers, which are not forwarded in either direction. */
 const OURS =
   /^(nats|troupe)-|^(connection|content-length|expect|host|keep-alive|te|trailer|transfer-encoding|upgrade)$|^proxy-/i;
 const NAME = /^[A-Za-z0-9!#$%&'*+.^_`|~-]{1,128}$/;
 const VALUE = /^[\t\x20-\x7e]{0,4096}$/;
-/** Headers of an answer, all together: NATS counts them with the body. */
+/** Maximum total size of the response headers, since NATS counts them towards the payload limit. */
 export const MOST_HEADER_BYTES = 8_192;
 
-/** `root` is the subject of the Service. Errors: `BAD_REQUEST`. */
+/** `root` is the Service's subject. Errors: `BAD_REQUEST`. */
 export function requestOf(
   { subject, headers, data }: Pick<Message, 'subject' | 'headers' | 'data'>,
   root: string,
@@ -31,7 +31,9 @@ function wrong(header: string, value: string, rule: string): TroupeError {
   return new TroupeError('BAD_REQUEST', `${header}: Invalid value: "${value}": ${rule}`);
 }
 
-/** The same for a pod that speaks NATS: there the subject is what stands behind the Service's name, or that name. */
+/**
+ * Converts a message for a pod that speaks NATS. The subject is the tokens after the Service name, or else that name.
+ */
 export function messageOf(
   { subject, headers, data }: Pick<Message, 'subject' | 'headers' | 'data'>,
   root: string,
@@ -56,7 +58,7 @@ function passed(headers: Headers): Record<string, string> {
   return kept;
 }
 
-/** What is said of an answer beside its body; a status from 400 on is an error of the micro service. */
+/** The NATS headers of a response. A status of 400 or above becomes a NATS micro service error. */
 export function answerHeaders({ status, headers }: PodAnswer): Headers {
   const said: Record<string, string> = { ...passed(headers), [HEADER.status]: String(status) };
   if (status < 400) return said;

@@ -1,5 +1,5 @@
-// Which pods of a node answer on the subject of a Service, and at which port: those of its slices that are on the node
-// and ready, when the Service asks for a subject. Pure.
+// Lists the pods and ports that serve a Service's NATS subject on this node: the ready local endpoints of a Service
+// that enables a subject. Pure.
 import {
   type Endpoint,
   type EndpointSlice,
@@ -35,7 +35,7 @@ export function servedOn(
   });
 }
 
-/** A request has no second attempt: pods that `publishNotReadyAddresses` alone calls ready get none. */
+/** Requests are not retried, so pods that are only ready because of `publishNotReadyAddresses` get none. */
 function isAnswering(endpoint: Endpoint): boolean {
   return isStaying(endpoint) && endpoint.conditions?.serving !== false;
 }

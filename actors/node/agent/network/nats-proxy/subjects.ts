@@ -1,6 +1,6 @@
-// Services as NATS subjects: each pod of this node that takes connections of a Service which asks for it is a member of
-// a micro service, so that a request goes straight to the node of a pod that is ready, and `nats micro` shows each of
-// them. What is under way when a pod stops taking connections is answered still.
+// Exposes Services as NATS subjects. Each ready local pod of such a Service is an instance of a NATS micro service, so
+// a request goes directly to a node with a ready pod, and `nats micro` lists every pod. Requests in flight still get
+// replies after a pod stops being ready.
 import { asTroupeError, HEADER, respondError } from '../../../../../messaging/envelope.ts';
 import type { Message, Subscription, World } from '../../../../../messaging/ports.ts';
 import { serveOver } from '../../../../../messaging/service.ts';
@@ -19,14 +19,14 @@ export interface ServiceSubjectsOptions {
   readonly node: string;
   readonly services: ServiceView;
   readonly requests: PodRequests;
-  /** Of a pod that this agent has, its address. Anybody may write slices: nothing else is asked for them. */
+  /** The IP of a pod on this node. Users can write EndpointSlices, so requests are only sent to these addresses. */
   readonly addressOf: (uid: string) => string | undefined;
   readonly limits: Pick<AgentLimits, 'subjectMs' | 'subjectRequests'>;
 }
 
 export class ServiceSubjects {
   private readonly options: ServiceSubjectsOptions;
-  /** By Service, then by pod and place. */
+  /** By Service key, then by backend. */
   private readonly open = new Map<string, Map<string, Subscription>>();
   private stopListening: () => void = () => {};
   private underWay = 0;
@@ -117,7 +117,7 @@ export class ServiceSubjects {
     }
   }
 
-  /** As long as the sender waits, if it says so, and no longer than the bound. */
+  /** The sender's timeout if it sets one, capped at `subjectMs`. */
   private timeoutOf({ headers }: Message): number {
     const { subjectMs } = this.options.limits;
     const said = Number(headers[HEADER.timeout]);

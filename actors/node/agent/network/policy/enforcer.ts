@@ -1,6 +1,6 @@
-// Enforces NetworkPolicies on one node. Hosts resolve them per pod uid; the node adds the pods' addresses, which it
-// knows first, and creates no container of an isolated pod before the rules are in the kernel. The last answer is kept
-// on disk, so pods that restart while the cluster is unreachable stay isolated.
+// Enforces NetworkPolicies on one node. Hosts resolve them per pod UID, and the node adds the pods' addresses, which it
+// learns first. No container of an isolated pod is created before the rules are in the kernel. The last response is
+// cached on disk, so pods that restart while the cluster is unreachable stay isolated.
 import { decode, encode } from '../../../../../messaging/envelope.ts';
 import type { Bus } from '../../../../../messaging/ports.ts';
 import { hasCode } from '../../../../../schemas/errors.ts';
@@ -16,7 +16,9 @@ import type { NodeScope } from '../../scope.ts';
 import { coalesce } from './coalesce.ts';
 
 const CACHE_FILE = 'network-policies.json';
-/** For a pod that the hosts did not list in a namespace with policies: it is new, or was deleted by force. */
+/**
+ * Applies to a pod that the hosts did not list in a namespace with policies, because it is new or was force-deleted.
+ */
 const DENY_ALL: Isolation = { ingress: [], egress: [] };
 
 export interface EnforcerOptions {
@@ -25,7 +27,7 @@ export interface EnforcerOptions {
   readonly bus: Bus;
   readonly roster: Roster;
   readonly firewall: Firewall;
-  /** Why policies are not enforced; undefined when they are again. */
+  /** Called with the reason why policies are not enforced, or with undefined when they are enforced again. */
   readonly onTrouble: (trouble: string | undefined) => void;
 }
 
@@ -36,7 +38,7 @@ export class PolicyEnforcer {
   private readonly updates: Delivery;
   private readonly warned = new WeakSet<PodWorker>();
   private starting: Promise<void> | undefined;
-  /** Undefined until the cache or a host has given them. The rules of the previous agent stay until then. */
+  /** Undefined until loaded from the cache or a host. The previous agent's rules stay in place until then. */
   private policies: NodePolicies | undefined;
   private saved: NodePolicies | undefined;
   private applied: FirewallRules | undefined;
@@ -51,7 +53,7 @@ export class PolicyEnforcer {
     this.updates = new Delivery({ clock, limits, send: () => this.fetch().then(this.apply) });
   }
 
-  /** `adopted` resolves when the roster has all pods that were already running. */
+  /** `adopted` resolves when all running pods have been adopted. */
   start(adopted: Promise<void>): void {
     this.starting = Promise.all([adopted, this.load()]).then(() => {
       this.starting = undefined;
@@ -61,7 +63,7 @@ export class PolicyEnforcer {
     this.starting.catch(() => {});
   }
 
-  /** Resolves when the pod's rules are in place. Undefined if no policy can concern it. */
+  /** Resolves when the pod's rules are in place. Returns undefined if no policy can apply to it. */
   protect(worker: PodWorker): Promise<void> | undefined {
     if (this.starting) return this.starting.then(() => this.protect(worker));
     if (worker.pod.spec?.hostNetwork) return undefined;
@@ -110,7 +112,8 @@ export class PolicyEnforcer {
     const { scope, wire } = this.options;
     const answer = await wire.policies().catch((error: Error) => {
       const { message } = error;
-      // An unreachable cluster is normal. Any other failure, such as an answer that is too large, will repeat.
+      // An unreachable cluster is expected. Other failures, such as an oversized response, will persist and are
+      // reported.
       this.fetchTrouble = hasCode(error, 'UNAVAILABLE', 'TIMEOUT')
         ? undefined
         : `cannot update the rules: ${message}`;
@@ -181,7 +184,7 @@ export class PolicyEnforcer {
   }
 }
 
-/** The pod that has each address. An address that was reused belongs to the newer sandbox. */
+/** Maps each address to its pod. A reused address belongs to the newer sandbox. */
 function addressHolders(roster: Roster): Map<string, PodWorker> {
   const sandboxOf = ({ state }: PodWorker) => state.context.sandbox;
   const live = [...roster.workers()].filter(

@@ -1,8 +1,8 @@
-// Has the machine answer for the addresses of load balancers that the cluster gives this node: `announcedBy` in the
-// status of their Services. A node that the cluster may have taken for lost lets go of them, since another one answers
-// by then; when it is back it first hears which are still its own. What others take off the machine is put back. It
-// decides nothing about who gets which: where the machine fails again and again, that is said, and the cluster gives
-// its addresses to another node. Whether it could answer again is then looked at now and then, without taking one.
+// Announces the load balancer IPs that the cluster assigned to this node (`announcedBy` in the Service's status), and
+// restores them if another program removes them. After a long disconnection the node releases them, because another
+// node announces them by then. After reconnecting, it waits for the current assignments first. Repeated failures are
+// reported, so that the cluster reassigns the addresses; the node then checks periodically, without taking an address,
+// whether it can announce again.
 import type { Bus, Timer } from '../../../../../messaging/ports.ts';
 import type { Service } from '../../../../../schemas/service/kind.ts';
 import type { HeldAddresses } from '../../../drivers/network/held-addresses.ts';
@@ -14,7 +14,7 @@ export interface AnnouncerOptions {
   readonly scope: Pick<NodeScope, 'node' | 'services' | 'clock' | 'trace' | 'note' | 'limits' | 'signal'>;
   readonly bus: Bus;
   readonly addresses: HeldAddresses;
-  /** Why the machine cannot answer for addresses; undefined: it can. */
+  /** Called with the reason why the machine cannot announce addresses, or with undefined when it can again. */
   readonly onTrouble: (trouble: string | undefined) => void;
 }
 
@@ -22,9 +22,9 @@ export class Announcer {
   private readonly options: AnnouncerOptions;
   private readonly delivery: Delivery;
   private readonly closers: (() => void)[] = [];
-  /** By Service. */
+  /** The assigned addresses by Service key. */
   private readonly given = new Map<string, readonly string[]>();
-  /** Undefined at first: what an earlier agent left stays until it is known what is this node's. */
+  /** Undefined at first, so that the previous agent's addresses stay until the assignments are known. */
   private isMember: boolean | undefined;
   private timer: Timer | undefined;
   private failures = 0;
@@ -57,14 +57,14 @@ export class Announcer {
     }
   }
 
-  /** They stay: whoever stops an agent starts the next one, or removes the node. */
+  /** The addresses stay on the machine, for the next agent or until the node is removed. */
   stop(): void {
     for (const close of this.closers) close();
     this.timer?.cancel();
     this.delivery.stop();
   }
 
-  /** True when other addresses are this node's now. */
+  /** Updates the addresses of one Service. Returns true if they changed. */
   private take(key: string): boolean {
     const { services, node } = this.options.scope;
     const now = addressesOf(services.service(key), node);
@@ -75,7 +75,7 @@ export class Announcer {
     return true;
   }
 
-  /** Cut off, or back, for long enough for it to mean something. */
+  /** Acts on a disconnection or reconnection once it has lasted long enough. */
   private hear(): void {
     const { scope, bus } = this.options;
     const { clock, limits } = scope;
@@ -88,7 +88,7 @@ export class Announcer {
     });
   }
 
-  /** At once also where the last attempt failed: what is another's now is to be let go of. */
+  /** Skips any retry back-off, because addresses that were reassigned must be released promptly. */
   private follow(withinMs: number): void {
     this.delivery.changed(withinMs);
     this.delivery.hurry();

@@ -1,5 +1,6 @@
-// Connections that were led to a pod and that its containers have not taken yet. Where they have too little processor
-// time these wait, or are asked for again after a second or more; they would be lost if the containers ended now.
+// Waits for a pod to accept the connections that were already routed to it. If its containers are short of CPU,
+// connections stay in the accept queue or are retransmitted a second or more later, and stopping the containers would
+// drop them.
 
 import type { Clock } from '../../../../../messaging/ports.ts';
 import type { Arrival, Arrivals } from '../../../ports/arrivals.ts';
@@ -10,11 +11,11 @@ const LONGEST_PAUSE_MS = 1_000;
 export interface TakenOptions {
   readonly clock: Clock;
   readonly mostMs: number;
-  /** Ends the wait. */
+  /** Aborts the wait. */
   readonly signal: AbortSignal;
 }
 
-/** Resolves when the pod has taken all that was led to it, at the latest after `mostMs`. */
+/** Resolves when the pod has accepted all pending connections, or after `mostMs`. */
 export async function untilTaken(
   arrivals: Arrivals,
   pod: Arrival,

@@ -1,5 +1,5 @@
-// What one Service asks of a node's packets: from the Service and its EndpointSlices to the routes of its ports. Pure.
-// Everything in them comes from the network: a name or an address that is none is left out, and said.
+// Compiles a Service and its EndpointSlices to the routes of its ports on one node. Pure. The input is untrusted:
+// invalid names and addresses are skipped, and unsupported protocols are reported.
 import { networkOf } from '../../../../../schemas/ipv4-range.ts';
 import { hasAddress, hasNodePorts } from '../../../../../schemas/service/defaults.ts';
 import {
@@ -12,20 +12,20 @@ import type { ServicePort, ServiceSpec } from '../../../../../schemas/service/sp
 import type { PortRoute, Target } from '../../../ports/proxy.ts';
 import { type Hinted, near } from './near.ts';
 
-/** A Service that bears it has a proxy of its own. */
+/** A Service with this label is handled by another proxy. */
 const OTHER_PROXY = 'service.kubernetes.io/service-proxy-name';
 const NAME = /^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$/;
 const AFFINITY_SECONDS = 10_800;
 
 export interface Compiled {
   readonly routes: readonly PortRoute[];
-  /** What is not done, in words for the Service's user. */
+  /** Messages for the user about ports that are not routed. */
   readonly problems: readonly string[];
 }
 
 const NOTHING: Compiled = { routes: [], problems: [] };
 
-/** `zone`: that of the node, if it is known. `fallback`: the target of a port without endpoints. */
+/** `zone` is the node's zone, if known. `fallback` is the target of a port without endpoints. */
 export function routesOf(
   service: Service,
   slices: readonly EndpointSlice[],
@@ -63,7 +63,7 @@ export function routesOf(
   return { routes, problems };
 }
 
-/** What all ports of a Service have in common. */
+/** The settings that all ports of a Service share. */
 function waysOf({ status }: Service, spec: ServiceSpec) {
   const { clusterIP = '', externalIPs = [], loadBalancerSourceRanges: ranges = [] } = spec;
   const isBalanced = spec.type === 'LoadBalancer';
@@ -73,7 +73,7 @@ function waysOf({ status }: Service, spec: ServiceSpec) {
   return {
     ...(isAddress(clusterIP) && { clusterIP }),
     externalIPs: externalIPs.filter(isAddress),
-    // With the mode Proxy the load balancer itself wants to see the packets.
+    // With `ipMode: Proxy`, traffic must pass through the load balancer itself.
     balancerIPs: ingress
       .filter(({ ipMode }) => ipMode !== 'Proxy')
       .map(({ ip = '' }) => ip)
@@ -87,9 +87,9 @@ function waysOf({ status }: Service, spec: ServiceSpec) {
 }
 
 interface Found extends Target, Hinted {
-  /** Takes packets, and stays. */
+  /** Ready and not terminating. */
   readonly isReady: boolean;
-  /** Answers, though it is on its way out. */
+  /** Terminating but still serving. */
   readonly isLast: boolean;
 }
 
@@ -110,7 +110,7 @@ function endpointsOf(
 
 function foundAt(endpoint: Endpoint, port: number, node: string): Found[] {
   const { addresses, conditions = {}, hints = {}, nodeName } = endpoint;
-  // All addresses of an endpoint are the same pod.
+  // All addresses of an endpoint belong to the same pod.
   const [ip = ''] = addresses;
   if (!isAddress(ip)) return [];
   const { ready = true, serving = true, terminating = false } = conditions;
@@ -119,8 +119,8 @@ function foundAt(endpoint: Endpoint, port: number, node: string): Found[] {
 }
 
 /**
- * Those that are preferred among the ready; when none is ready, those that still answer on their way out. Each once, in
- * order.
+ * The preferred ready endpoints or, if none is ready, those that are terminating but still serving. Deduplicated and
+ * sorted.
  */
 function usable(all: readonly Found[], preferred = (ready: readonly Found[]) => ready): Target[] {
   const ready = all.filter(({ isReady }) => isReady);

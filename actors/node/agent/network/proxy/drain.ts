@@ -1,14 +1,16 @@
-// The drain handshake. A pod that ends is taken out of its Services at once, but each node hears of it in its own time;
-// a connection that a slower one leads to a server that has been told to end is lost. So the pod's node asks all others
-// below its own name, again and again, until each has said below its own that it leads nothing new there; only then are
-// the containers told. What is said is what is, so that any of it may be lost or come twice.
+// The drain handshake. A terminating pod is removed from its Services immediately, but nodes learn of this at different
+// times. A connection that a slow node routes to a stopping server would be lost. The pod's node therefore publishes
+// drain requests on its own subject until every other node has confirmed, on its own subject, that it routes no new
+// connections to the pod. Only then are the containers stopped. Messages describe the current state, so they may be
+// lost or duplicated.
 //
-// A node says so when its view of the pod's Services shows that the pod is ending, and its packets follow that view: by
-// then it knows, too, of every pod that was ready before. Where a policy keeps packets on a node whose only pod ends,
-// they go on to that pod: while others are ready elsewhere the node does not say so, and the pod serves until the time
-// is over, in which load balancers go to the others. The wait is bounded. A node that has not answered in time is
-// waited for only shortly from then on, so that a dead agent does not hold up every pod, and fully as soon as it is
-// heard; one that the cluster has lost is not waited for at all.
+// A node confirms once its view of the pod's Services shows the pod as terminating and its rules match that view. By
+// then it also knows every pod that became ready earlier. With a Local traffic policy, a node whose only pod is
+// terminating keeps routing to that pod. While pods on other nodes are ready, it does not confirm, so the pod serves
+// until the timeout and load balancers have time to switch.
+//
+// The wait is bounded. A node that missed the timeout gets a shorter one until it is heard from again, so that a dead
+// agent does not delay every pod. Nodes that the cluster has marked as lost are not awaited.
 import { decode, encode } from '../../../../../messaging/envelope.ts';
 import type { Bus, Clock, Message, Subscription, Trace } from '../../../../../messaging/ports.ts';
 import { parseDrain, type Subjects } from '../../../../../messaging/subjects.ts';
@@ -25,20 +27,20 @@ export interface DrainOptions {
   readonly subjects: Subjects;
   readonly services: ServiceView;
   readonly limits: Pick<AgentLimits, 'drainMs' | 'drainSilentMs' | 'drainAgainMs' | 'drains'>;
-  /** Other nodes that the cluster has not lost. */
+  /** The other nodes, except those marked as lost. */
   readonly others: () => readonly string[];
-  /** Resolves when the packets of this node go where all that is known by now says. */
+  /** Resolves when this node's rules reflect all changes known so far. */
   readonly settled: () => Promise<void>;
 }
 
 export class Drain {
   private readonly options: DrainOptions;
   private readonly listening: Subscription[] = [];
-  /** What is to be done when a node has confirmed, by the pod. */
+  /** By pod UID, the callback for a node's confirmation. */
   private readonly asking = new Map<string, (node: string) => void>();
-  /** Nodes and their pods that are waited with here. */
+  /** Drain requests that this node is handling, keyed by requesting node and pod UID. */
   private readonly answering = new Set<string>();
-  /** Nodes that did not answer in time, and were not heard since. */
+  /** Nodes that missed the timeout and have sent nothing since. */
   private readonly silent = new Set<string>();
 
   constructor(options: DrainOptions) {
@@ -57,14 +59,14 @@ export class Drain {
     );
   }
 
-  /** From now on nobody is asked or answered. */
+  /** Stops sending and handling drain requests. */
   stop(): void {
     for (const one of this.listening.splice(0)) one.unsubscribe();
   }
 
   /**
-   * Resolves when no node leads anything new to the pod, at the latest after `mostMs` or the limit; at once, and to
-   * false, for a pod that no Service has.
+   * Resolves when no node routes new connections to the pod, or after `mostMs` or `drainMs`, whichever is shorter.
+   * Resolves to false immediately if the pod is in no Service.
    */
   async leave(namespace: string, uid: string, mostMs: number): Promise<boolean> {
     const { node, bus, clock, trace, subjects, limits, others } = this.options;
@@ -90,7 +92,8 @@ export class Drain {
     }
     if (this.asking.get(uid) === confirm) this.asking.delete(uid);
     if (open.size === 0) return true;
-    // What this node has not heard either, such as of endpoints that nobody keeps, is no silence of the others.
+    // If this node has not seen the change either, as with unmanaged endpoints, the other nodes are not marked as
+    // silent.
     const isSilence = !open.has(node) && withinMs >= limits.drainMs;
     if (isSilence) for (const other of open) this.silent.add(other);
     trace.log('warn', 'terminating a pod that may still receive Service traffic', {
@@ -113,7 +116,7 @@ export class Drain {
     bus.publish(subjects.fromNode(node).drained(asker, uid), new Uint8Array());
   }
 
-  /** False when that takes too long. */
+  /** Waits until this node no longer routes to the pod. Returns false on timeout. */
   private async isLeft(services: readonly string[], uid: string, withinMs: number): Promise<boolean> {
     const { clock, settled } = this.options;
     const over = new AbortController();
@@ -128,7 +131,7 @@ export class Drain {
     return isLeft;
   }
 
-  /** Whether new packets of the Service go to the pod from here, although another one could take them. */
+  /** Whether this node routes the Service's new connections to the pod although another endpoint could serve them. */
   private isLedTo(key: string, uid: string): boolean {
     const { services: view, node } = this.options;
     const slices = view.slices(key);
@@ -142,7 +145,7 @@ export class Drain {
     );
   }
 
-  /** A pod may be of a thousand Services: each is looked at when it changes, not when any does. */
+  /** A pod can be in a thousand Services, so only the Service that changed is rechecked. */
   private async untilLeft(services: readonly string[], uid: string, signal: AbortSignal): Promise<void> {
     const led = new Set(services.filter((key) => this.isLedTo(key, uid)));
     if (led.size === 0) return;
@@ -174,7 +177,7 @@ function endpointsOf({ endpoints }: EndpointSlice, uid: string) {
   return endpoints.filter(({ targetRef }) => targetRef?.uid === uid);
 }
 
-/** What other nodes say is not believed to have any form. */
+/** Parses a drain request. Messages from other nodes are untrusted. */
 function servicesIn(data: Uint8Array): string[] {
   try {
     const { services } = decode(data) as { services?: unknown };

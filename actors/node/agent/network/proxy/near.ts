@@ -1,6 +1,5 @@
-// Which endpoints a node prefers: those whose hints name it, else those whose hints name its zone. Hints only ever
-// prefer: where one endpoint bears none, or none is meant for here, all are as good. Kubernetes' rules for
-// `trafficDistribution`. Pure.
+// Applies topology hints by Kubernetes' rules for `trafficDistribution`: prefers endpoints hinted for this node, then
+// those hinted for its zone. Hints are ignored if any endpoint lacks them or if none matches. Pure.
 import type { Endpoint } from '../../../../../schemas/service/endpoint-slice.ts';
 
 export interface Hinted {

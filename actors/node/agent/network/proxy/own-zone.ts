@@ -1,5 +1,5 @@
-// The zone of this node, by which Services may prefer pods. It is the cluster's to say; what it said last is kept on
-// the disk, for an agent that starts while the cluster is away.
+// Tracks this node's zone for topology-aware routing. The zone comes from the cluster, and is cached on disk for an
+// agent that starts while the cluster is unreachable.
 import { decode, encode } from '../../../../../messaging/envelope.ts';
 import type { Trace } from '../../../../../messaging/ports.ts';
 import type { Files } from '../../../ports/machine.ts';
@@ -21,7 +21,7 @@ export class OwnZone {
     this.options = options;
   }
 
-  /** Takes up what an earlier agent was told; call it before anybody learns anything newer. */
+  /** Loads the cached zone. Call it before `learn`. */
   async recall(): Promise<void> {
     if (this.isRead) return;
     this.isRead = true;
@@ -33,7 +33,7 @@ export class OwnZone {
       this.zone = zone;
       onChange(zone);
     } catch (error) {
-      // The cluster will tell.
+      // The cluster will supply the zone later.
       trace.log('debug', "failed to read the node's zone", { error: String(error) });
     }
   }

@@ -1,7 +1,7 @@
-// Leads the packets of Services on one node: takes in what changes of them, and has the machine's rules follow. Changes
-// of one moment are written together; rules that are refused are written again, with growing delay, and what that means
-// is said; rules that somebody else has taken away are put back. Until it is known which Services there are, what an
-// earlier agent left stays. Where packets go is decided in compile.ts.
+// The Service proxy of one node: watches Services and reconciles the machine's packet rules. Changes that arrive
+// together are written together. A failed write is reported and retried with back-off, and rules that another program
+// removed are restored. The previous agent's rules stay until the Services have been listed. The routes are computed in
+// compile.ts.
 
 import type { PacketRules, Target } from '../../../ports/proxy.ts';
 import { Delivery } from '../../api/delivery.ts';
@@ -11,14 +11,14 @@ import { RouteTable } from './route-table.ts';
 
 type Surroundings = Pick<NodeScope, 'node' | 'services' | 'clock' | 'trace' | 'note' | 'limits' | 'signal'>;
 
-/** Of the time, looks take at most one part in so many: many thousand rules are not read in a moment. */
+/** Integrity checks take at most 1/50 of the time, because reading thousands of rules is slow. */
 const LOOKS_SHARE = 50;
 const API_SERVICE = 'default/kubernetes';
 
 export interface ServiceProxyOptions {
   readonly scope: Surroundings;
   readonly rules: PacketRules;
-  /** Why packets are not led as they should be; undefined: they are. */
+  /** Called with the reason why Services are not proxied correctly, or with undefined when they are again. */
   readonly onTrouble: (trouble: string | undefined) => void;
 }
 
@@ -26,11 +26,11 @@ export class ServiceProxy {
   private readonly options: ServiceProxyOptions;
   private readonly delivery: Delivery;
   private readonly table = new RouteTable();
-  /** Services of which something has changed since they were looked at. */
+  /** Services that have changed since they were last compiled. */
   private readonly changed = new Set<string>();
-  /** Who waits for what is known by now to be written. */
+  /** Callers of `settled` that wait for the next write. */
   private waiting: (() => void)[] = [];
-  /** The range of this node's pods; undefined before there is one. */
+  /** This node's pod CIDR. Undefined until it is allocated. */
   private own: string | undefined;
   private apiRelay: Target | undefined;
   private zone: string | undefined;
@@ -48,7 +48,7 @@ export class ServiceProxy {
     this.delivery = new Delivery({ clock, limits, send: () => this.follow() });
   }
 
-  /** From now on packets are led; `podCIDR` is the range of this node's pods. */
+  /** Starts proxying. `podCIDR` is this node's pod CIDR. */
   open(podCIDR: string, apiRelay?: Target): void {
     const isFirst = this.own === undefined;
     if (this.own === podCIDR) return;
@@ -60,7 +60,7 @@ export class ServiceProxy {
     else if (this.stopListening) this.delivery.changed(0);
   }
 
-  /** From now on the node is in this zone: Services may prefer pods that are near. */
+  /** Sets the node's zone, which topology hints are matched against. */
   place(zone: string | undefined): void {
     if (this.zone === zone) return;
     this.zone = zone;
@@ -70,18 +70,18 @@ export class ServiceProxy {
     this.delivery.changed(limits.packetsSoonMs);
   }
 
-  /** The rules stay. */
+  /** The rules stay in place. */
   stop(): void {
     this.stopListening?.();
     this.delivery.stop();
   }
 
-  /** Resolves when packets go where everything that is known by now says. */
+  /** Resolves when the rules reflect all changes known so far. */
   async settled(): Promise<void> {
     if (this.isKept && !this.isToWrite && this.changed.size === 0) return;
     await new Promise<void>((resolve) => {
       this.waiting.push(resolve);
-      // What is being written now may be older.
+      // A write that is in progress may not include the latest changes.
       if (this.stopListening) this.delivery.changed(this.options.scope.limits.packetsSoonMs);
     });
   }
@@ -144,7 +144,7 @@ export class ServiceProxy {
     this.changed.clear();
   }
 
-  /** Whether somebody else has been at the rules. */
+  /** Checks whether another program has changed the rules. */
   private async look(): Promise<void> {
     if (!this.isToLook || !this.isKept) return;
     this.isToLook = false;

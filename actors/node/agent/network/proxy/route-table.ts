@@ -1,18 +1,18 @@
-// The routes of all Services of a node, kept up to date one Service at a time. Pure.
+// The routes of all Services on a node, updated one Service at a time. Pure.
 //
-// No address has two owners. The one that the cluster gave a Service is that Service's alone, at every port, whatever
-// others write: users may name any address as an external one. A port of any other address belongs to a Service whose
-// load balancer has the address before one that names it, and among equals to the first by its name.
+// Conflicts are resolved so that each address and port has one owner. A cluster IP belongs to its Service on all ports,
+// because users can list any address in `externalIPs`. For other addresses, a load balancer IP wins over an external
+// IP, and ties go to the first Service by name.
 import { sameJson } from '../../../../../schemas/same-json.ts';
 import type { PortRoute, PortRoutes } from '../../../ports/proxy.ts';
 import type { Compiled } from './compile.ts';
 
 export class RouteTable {
-  /** By Service. */
+  /** By Service key. */
   private readonly compiled = new Map<string, Compiled>();
   private settled: ReadonlyMap<string, PortRoute> = new Map();
 
-  /** Takes in what one Service asks for by now; true when that is something else than before. */
+  /** Sets the routes of one Service. Returns true if they changed. */
   set(service: string, compiled: Compiled): boolean {
     const before = this.compiled.get(service);
     if (sameJson(before ?? { routes: [], problems: [] }, compiled)) return false;
@@ -29,7 +29,7 @@ export class RouteTable {
     return this.compiled.get(service)?.problems ?? [];
   }
 
-  /** Where all packets go now. Routes that have not changed are the same objects as before. */
+  /** All routes after conflict resolution. Unchanged routes keep their object identity. */
   routes(): PortRoutes {
     const inOrder = [...this.compiled].sort(([left], [right]) => (left < right ? -1 : 1));
     const asked = inOrder.flatMap(([, { routes }]) => routes);
@@ -47,7 +47,7 @@ export class RouteTable {
 
 type Owned = Pick<PortRoute, 'clusterIP' | 'balancerIPs' | 'externalIPs' | 'nodePort'>;
 
-/** What of the places that each route asks for is its own. */
+/** For each route, the requested addresses and node port that it wins. */
 function ownedBy(routes: readonly PortRoute[]): Owned[] {
   const taken = new Set<string>();
   const take = (place: string) => !taken.has(place) && taken.add(place) !== undefined;
@@ -55,7 +55,7 @@ function ownedBy(routes: readonly PortRoute[]): Owned[] {
   const given = new Set(routes.map(({ clusterIP }) => clusterIP));
   const outside = (addresses: readonly string[], route: PortRoute) =>
     addresses.filter((address) => !given.has(address) && takeAt(address, route));
-  // Each kind of address is settled for all routes before the next one.
+  // Load balancer IPs are assigned for all routes before external IPs.
   const balancerIPs = routes.map((route) => outside(route.balancerIPs, route));
   const externalIPs = routes.map((route) => outside(route.externalIPs, route));
   return routes.map((route, i) => {
@@ -69,7 +69,7 @@ function ownedBy(routes: readonly PortRoute[]): Owned[] {
   });
 }
 
-/** The route without what others have; the route itself when that is nothing. */
+/** The route restricted to what it owns. Returns the same object if it owns everything. */
 function only(route: PortRoute, owned: Owned): PortRoute {
   const isAll =
     owned.clusterIP === route.clusterIP &&

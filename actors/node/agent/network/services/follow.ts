@@ -1,6 +1,5 @@
-// Follows all Services and EndpointSlices of the cluster by two watches at the door, which go on by themselves when a
-// host or NATS is away. What was known last is kept on the disk, so that an agent that starts while the cluster is away
-// still knows it. It writes nothing in the cluster and decides nothing.
+// Watches all Services and EndpointSlices through the NATS API. The two watches resume automatically after a host or
+// NATS outage. The last known state is cached on disk for an agent that starts while the cluster is unreachable.
 
 import { watchObjects } from '../../../../../messaging/client/watching.ts';
 import { decode, encode } from '../../../../../messaging/envelope.ts';
@@ -26,7 +25,7 @@ export interface FollowedServicesOptions {
   readonly node: string;
   readonly files: Files;
   readonly limits: Pick<AgentLimits, 'repeatFirstMs' | 'repeatMostMs' | 'servicesKeptMs'>;
-  /** Ends it. */
+  /** Stops the watches. */
   readonly signal: AbortSignal;
 }
 
@@ -35,7 +34,7 @@ export class FollowedServices implements ServiceView {
   private readonly table = new ServiceTable();
   private readonly listeners = new Set<(key: string) => void>();
   private readonly waiting = new Set<() => void>();
-  /** Plurals of which the cluster has told all. */
+  /** Resources whose initial list is complete. */
   private readonly current = new Set<ServicePlural>();
   private isRead = false;
   private isToKeep = false;
@@ -80,7 +79,7 @@ export class FollowedServices implements ServiceView {
   }
 
   onChange(listener: (key: string) => void): () => void {
-    // A function of its own, so that one that is handed in twice ends once.
+    // Wraps the listener, so that registering it twice gives two independent subscriptions.
     const own = (key: string) => listener(key);
     this.listeners.add(own);
     return () => this.listeners.delete(own);
@@ -116,13 +115,13 @@ export class FollowedServices implements ServiceView {
       random: this.random,
       subjects: { ...subjects, api: subjects.fromNode(node).api },
       session: new Session(),
-      // The cluster may be away for any time.
+      // The cluster can be unreachable indefinitely.
       requestTimeoutMs: Number.POSITIVE_INFINITY,
       onRepeat: () => {},
       onWarning: () => {},
       signal,
     };
-    // What is there from before and is not told now is gone.
+    // Cached objects that are missing from the initial list have been deleted.
     let met: Set<string> | undefined = new Set();
     for await (const { type, object } of watchObjects(requester, { plural, namespace: '', name: '' }, {})) {
       onEvent();
@@ -159,7 +158,7 @@ export class FollowedServices implements ServiceView {
     this.keepSoon();
   }
 
-  /** What changes within a while is written together. */
+  /** Batches changes into one write. */
   private keepSoon(): void {
     const { world, limits, signal } = this.options;
     if (this.isToKeep || this.current.size < PLURALS.length || signal.aborted) return;
@@ -190,7 +189,7 @@ export class FollowedServices implements ServiceView {
       this.isRead = true;
       this.knows();
     } catch (error) {
-      // The cluster will tell.
+      // The watches will supply the objects.
       this.options.world.trace.log('debug', 'failed to read the Service cache', {
         error: String(error),
       });

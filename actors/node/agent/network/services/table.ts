@@ -1,4 +1,4 @@
-// Services and their EndpointSlices in memory, found by the Service; a change costs what it changes. Pure.
+// An in-memory index of Services and their EndpointSlices by Service key, updated incrementally. Pure.
 import { keyOf } from '../../../../../messaging/identity.ts';
 import type { KubeObject } from '../../../../../schemas/object.ts';
 import { type EndpointSlice, SERVICE_NAME } from '../../../../../schemas/service/endpoint-slice.ts';
@@ -7,7 +7,7 @@ import type { Service } from '../../../../../schemas/service/kind.ts';
 export type ServicePlural = 'services' | 'endpointslices';
 
 export class ServiceTable {
-  /** By their keys as objects. */
+  /** By object key. */
   private readonly objects = new Map<string, KubeObject>();
   private readonly services = new Map<string, Service>();
   private readonly slices = new Map<string, Map<string, EndpointSlice>>();
@@ -29,7 +29,7 @@ export class ServiceTable {
     return [...this.objects].filter(([key]) => key.startsWith(`${plural}.`)).map(([, object]) => object);
   }
 
-  /** Returns the keys of the Services that are not as they were. */
+  /** Returns the keys of the Services that changed. */
   set(plural: ServicePlural, object: KubeObject): string[] {
     const key = objectKey(plural, object);
     const before = this.objects.get(key);
@@ -70,7 +70,7 @@ export function objectKey(plural: ServicePlural, { metadata }: KubeObject): stri
   return keyOf({ plural, namespace: metadata.namespace ?? 'default', name: metadata.name });
 }
 
-/** Undefined for a slice that is of no Service. */
+/** Returns undefined for a slice without a Service label. */
 function serviceOf(plural: ServicePlural, { metadata }: KubeObject): string | undefined {
   const name = plural === 'services' ? metadata.name : metadata.labels?.[SERVICE_NAME];
   return name ? `${metadata.namespace ?? 'default'}/${name}` : undefined;
