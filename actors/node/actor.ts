@@ -1,4 +1,4 @@
-// The Node actor: its machine, events, effects and status tied together for the kernel.
+// The definition of the Node actor: its machine, events, effects and status.
 
 import { keyOf } from '../../messaging/identity.ts';
 import { nodeKind } from '../../schemas/node.ts';

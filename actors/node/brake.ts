@@ -1,7 +1,8 @@
-// Lets go of the pods of nodes that are not ready, one node after another, no faster than the rules in zones.ts allow.
-// Every host works out the same queue from its view, and only the host that holds the Node at its head acts; the next
-// one's turn comes when the view shows the former's taint. So two hosts are no faster than one, and a view that lags
-// makes them slower. Time is measured where news arrives, never by comparing clocks.
+// Rate-limits pod eviction from nodes that are not ready, one node at a time, by the rules in zones.ts. Every host
+// computes the same queue from its view, and only the host that owns the Node at the head of the queue acts. The next
+// node is due only after the view shows the taint on the previous one. More hosts therefore do not evict faster, and a
+// lagging view only slows eviction. Intervals use each host's monotonic clock; clocks of different hosts are never
+// compared.
 
 import { findCondition } from '../../schemas/conditions.ts';
 import type { Node } from '../../schemas/node.ts';
@@ -11,12 +12,12 @@ import type { Change } from '../kernel/store/view-entry.ts';
 import type { NodeContext } from './machine.ts';
 import { type BrakeLimits, type Health, isAllDark, nextOf, paceOf, zoneOf, zonesOf } from './zones.ts';
 
-/** States of a Node actor. */
+/** States of a Node actor whose agent has registered the node. */
 const DESCRIBED: ReadonlySet<unknown> = new Set(['ready', 'silent']);
 
 interface Known extends Health {
   readonly evictedAt: number | undefined;
-  /** Monotonic time at which this host saw it turn ready or unready. */
+  /** Monotonic time at which this host saw the node's readiness change. */
   readonly turnedAt: number;
 }
 
@@ -24,7 +25,7 @@ export class Brake {
   private readonly host: SourceHost;
   private readonly limits: BrakeLimits;
   private readonly nodes = new Map<string, Known>();
-  /** By zone: monotonic times of the last node let go, and of the last one that came back. */
+  /** By zone: monotonic times at which eviction last started on a node, and at which a node last recovered. */
   private readonly lastAt = new Map<string, number>();
   private readonly returnedAt = new Map<string, number>();
   private readonly stopListening: () => void;
@@ -40,7 +41,7 @@ export class Brake {
     this.stopListening();
   }
 
-  /** The nodes whose turn it is to start or stop evicting, with the event for each. */
+  /** Returns the nodes that must start or stop evicting now, with the event for each. */
   due(): ReadonlyMap<string, 'node.evict' | 'node.spare'> {
     const due = new Map<string, 'node.evict' | 'node.spare'>();
     if (this.unready === 0) return due;
@@ -66,7 +67,7 @@ export class Brake {
   private take({ key, now }: Change<Node>): void {
     const before = this.nodes.get(key);
     if (before && !before.isReady) this.unready -= 1;
-    // One that its agent has not described yet is no machine whose silence says anything.
+    // Ignore a node that its agent has not registered yet: its missing heartbeat does not indicate a failure.
     if (!now || !DESCRIBED.has(now.record.actor.value)) {
       this.nodes.delete(key);
       return;

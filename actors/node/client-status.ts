@@ -9,7 +9,7 @@ import type { NodeContext } from './machine.ts';
 
 const RESOURCES = ['capacity', 'allocatable'] as const;
 
-/** The status without what the agent reports. */
+/** The status without the fields that the agent reports. */
 export function clientStatusOf({ object, described }: NodeContext): NodeStatus | undefined {
   const status = object.status;
   if (!status || !described) return status;
@@ -20,7 +20,10 @@ export function clientStatusOf({ object, described }: NodeContext): NodeStatus |
   return { ...omit(status, reported), capacity: omit(status.capacity, reported.capacity), conditions };
 }
 
-/** The agent's report wins. As with a kubelet, the capacity of an extended resource is all allocatable. */
+/**
+ * Merges the clients' status with the agent's report, which takes precedence. As with kubelet, an extended resource is
+ * fully allocatable.
+ */
 export function joinedStatus({ described, clientStatus }: NodeContext): NodeStatus {
   const reported = (described ?? {}) as NodeStatus;
   if (!clientStatus) return reported;
@@ -32,7 +35,7 @@ export function joinedStatus({ described, clientStatus }: NodeContext): NodeStat
   return joined;
 }
 
-/** Refuses a change to a value that the agent reports. Such a value can be left out, and is then kept. */
+/** Rejects a change to a value that the agent reports. A client may omit such a value, which keeps it. */
 export function checkNodeStatus(
   before: KubeObject,
   after: KubeObject,

@@ -1,6 +1,6 @@
-// What a Node actor does in the world: it claims a range of pod addresses. Uniqueness without a coordinator is the
-// creation of a key: whoever creates it owns the range. The key stays when the node is deleted, since pods may still
-// run there with its addresses; another node takes it over when there is no better one.
+// Effects of the Node actor: allocates a pod CIDR and records Events. Each CIDR is a key in the store, and the node
+// that creates the key owns it, so no coordinator is needed. The key outlives a deleted node, whose pods may still use
+// its addresses. Another node takes it over only if no better CIDR is available.
 import { type ActorId, hashOf, keyOf } from '../../messaging/identity.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { bucketsOf } from '../../messaging/subjects.ts';
@@ -21,11 +21,11 @@ function idOfRange(cidr: string): ActorId {
 export interface ClaimParams {
   readonly podNetwork: string;
   readonly avoid: readonly string[];
-  /** Undefined while no machine has the node's name. */
+  /** Undefined while no machine holds the node name. */
   readonly machine?: string;
 }
 
-/** The allocations of each host: the last in its queue, and the nodes that wait. */
+/** Each host's allocation queue: its last entry, and the UIDs of the waiting nodes. */
 const queues = new WeakMap<View, { last: Promise<unknown>; readonly uids: Set<string> }>();
 
 /**
@@ -55,9 +55,12 @@ const allocate: PerformEffect = async (params: ClaimParams, scope) => {
 };
 
 /**
- * Ranges in the order in which they are tried, as far as this host sees: the node's own; the one that its machine had
- * before the Node object was deleted, since it knows which addresses it has given; those that no node has had; and last
- * those of nodes that are gone, unless there are pods in them: a machine does not hear at once that it is no node.
+ * Yields CIDRs in order of preference, according to this host's view:
+ *
+ * 1. The node's own.
+ * 2. The one that its machine had before the Node was deleted, since the machine knows which addresses are in use.
+ * 3. Those that were never allocated.
+ * 4. Those of deleted nodes, unless pods still use them. A machine may not yet know that its Node was deleted.
  */
 function* candidates({ podNetwork, avoid, machine }: ClaimParams, scope: EffectScope): Iterable<string> {
   const own: string[] = [];
@@ -84,7 +87,7 @@ function* candidates({ podNetwork, avoid, machine }: ClaimParams, scope: EffectS
   );
 }
 
-/** Several hosts compete for the first free range: the more often one loses, the further ahead it looks. */
+/** Hosts compete for the first free CIDR, so each lost attempt widens the window that the next one is picked from. */
 function* spread(ranges: string[], { uid }: EffectScope): Iterable<string> {
   for (let lost = 0; ranges.length > 0; lost += 1) {
     const ahead = Math.min(2 ** Math.max(0, lost - 2), ranges.length);
@@ -92,7 +95,7 @@ function* spread(ranges: string[], { uid }: EffectScope): Iterable<string> {
   }
 }
 
-/** The range of each pod's address; of one that has not told any yet its node. */
+/** The CIDR of each pod's address, or its node's name if the pod has no address yet. */
 function placesOfPods({ view }: EffectScope): ReadonlySet<string> {
   const places = new Set<string>();
   for (const { record } of view.all('pods')) {
@@ -103,7 +106,7 @@ function placesOfPods({ view }: EffectScope): ReadonlySet<string> {
   return places;
 }
 
-/** Creates the key of the range, or takes it over from a node that no longer exists. */
+/** Creates the CIDR's key, or takes it over from a node that no longer exists. */
 async function claim(
   bucket: Bucket,
   cidr: string,
@@ -152,13 +155,13 @@ function isShown({ node, uid }: Owner, { view }: EffectScope): boolean {
   return seen?.record.object.metadata.uid === uid;
 }
 
-/** The store is asked, since a view that lags does not show a node that has just come and claimed its range. */
+/** Reads the store, because a lagging view can miss a new node that has just allocated its CIDR. */
 async function nodeLives(bucket: Bucket, { node, uid }: Owner): Promise<boolean> {
   const kept = await readKept(bucket, { plural: 'nodes', namespace: '', name: node });
   return kept?.record.object.metadata.uid === uid;
 }
 
-/** As the controllers of Kubernetes tell it. */
+/** Records the same Event as Kubernetes' node controller. */
 const noteReadiness: PerformEffect = async ({ reason }: { reason: string }, scope) => {
   const message = `Node ${scope.self.name} status is now: ${reason}`;
   scope.note({ type: 'Normal', reason, message });

@@ -1,10 +1,11 @@
-// What a Node actor hears, beside the kernel's own events. Wire codec and machine event in one.
+// The events of the Node actor, in addition to the kernel's. Each codec defines both the wire format and the machine
+// event.
 import * as t from 'io-ts';
 import { meta } from '../../schemas/meta.ts';
 import { MachineStatus } from '../../schemas/protocols/node.ts';
 import { NodeClaim } from '../../schemas/protocols/node-holder.ts';
 
-/** The agent describes its machine: capacity, addresses, versions, conditions. */
+/** The agent reports its machine's capacity, addresses, versions and conditions. */
 export const NodeDescribed = t.intersection(
   [
     t.type({ type: t.literal('node.described'), status: MachineStatus }),
@@ -21,15 +22,15 @@ export const NodeDescribed = t.intersection(
   'NodeDescribed',
 );
 
-/** Its heartbeat has not been heard for too long, or is heard again. */
+/** The node's heartbeat has timed out, or has resumed. */
 export const NodeSilent = t.type({ type: t.literal('node.silent') }, 'NodeSilent');
 export const NodeHeard = t.type({ type: t.literal('node.heard') }, 'NodeHeard');
 
-/** The brake lets pods be driven away from a node that is not ready, or takes that back. */
+/** The eviction rate limiter allows evicting the pods of a node that is not ready, or withdraws that permission. */
 export const NodeEvict = t.type({ type: t.literal('node.evict') }, 'NodeEvict');
 export const NodeSpare = t.type({ type: t.literal('node.spare') }, 'NodeSpare');
 
-/** A range of pod addresses is this node's; nobody else can have claimed it. */
+/** A pod CIDR was allocated exclusively to this node. */
 export const CidrClaimed = t.type({ type: t.literal('node.cidrClaimed'), cidr: t.string }, 'CidrClaimed');
 
 export const NodeEvent = t.union([
@@ -51,5 +52,5 @@ export interface KernelEvent {
     | 'effect.failed';
 }
 
-/** Every event also carries `at`, epoch milliseconds, given by the kernel. */
+/** The kernel adds `at`, in epoch milliseconds, to every event. */
 export type NodeEvent = (t.TypeOf<typeof NodeEvent> | KernelEvent) & { readonly at: number };

@@ -1,24 +1,24 @@
-// Who holds a node's name: one machine at a time, counted by an epoch that only grows. A machine whose epoch is lower
-// than the newest is not listened to, and does not obey orders for a higher one. Another machine gets the name once the
-// former is not heard any more; while it is heard the other is refused. Pure.
+// Tracks which machine holds a node's name. There is one holder at a time, identified by an increasing epoch. Messages
+// from a machine with an older epoch are rejected, and it ignores requests for a newer one. Another machine is refused
+// the name until the holder's heartbeats stop. Pure.
 import type { Held, Holder } from '../../schemas/protocols/node-holder.ts';
 import type { Occurrence } from '../kernel/registry/definition.ts';
 
-/** An answer to a claim that was refused is asked for again well within this. */
+/** How long a contest lasts. A refused machine retries well within this time. */
 export const CONTEST_MS = 60_000;
-/** Two machines that ask at once do not take the name from each other without end. */
+/** Time that a new holder gets to become ready, so that two machines do not keep taking the name from each other. */
 const READY_WITHIN_MS = 10_000;
 
 export function isHolder({ holder }: Held, { machine, boot }: Holder): boolean {
   return holder?.machine === machine && holder.boot === boot;
 }
 
-/** The holder has had its time to come to be ready, and has not. */
+/** Whether the holder's time to become ready has elapsed. */
 export function isIdle({ heldAt = 0 }: Held, at: number): boolean {
   return at - heldAt > READY_WITHIN_MS;
 }
 
-/** The same contender is not written down with each of its questions. */
+/** Avoids a write for every retry of the same contender. */
 export function isNewContest({ contested }: Held, { machine, boot }: Holder, at: number): boolean {
   if (contested?.machine !== machine || contested.boot !== boot) return true;
   return at - contested.at > CONTEST_MS / 2;
@@ -28,7 +28,7 @@ export function isContested({ contested }: Held, at: number): boolean {
   return contested !== undefined && at - contested.at <= CONTEST_MS;
 }
 
-/** Grows by time, so that it also does when the Node object is deleted and made again. */
+/** The epoch is derived from the time, so it also increases when the Node object is deleted and recreated. */
 export function heldBy({ epoch = 0 }: Held, claim: Holder, at: number): Held {
   return { holder: holderOf(claim), epoch: Math.max(epoch + 1, at), heldAt: at, contested: undefined };
 }
@@ -41,7 +41,7 @@ function holderOf({ machine, boot, address }: Holder): Holder {
   return { machine, boot, ...(address !== undefined && { address }) };
 }
 
-/** What users are told when another machine takes the name, or the same one after it has booted. */
+/** The Event for a takeover by another machine, or by the same one after a reboot. */
 export function takenWords(name: string, { holder }: Held, claim: Holder): Occurrence {
   if (holder?.machine === claim.machine) {
     const message = `Node ${name} has been rebooted, boot id: ${claim.boot}`;

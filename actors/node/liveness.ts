@@ -12,20 +12,20 @@ import type { NodeContext } from './machine.ts';
 import { BRAKE, type BrakeLimits } from './zones.ts';
 
 export interface LivenessLimits extends BrakeLimits {
-  /** A node not heard of for so long is silent. Kubernetes' node-monitor-grace-period. */
+  /** A node without a heartbeat for this long becomes silent: Kubernetes' node-monitor-grace-period. */
   readonly silentMs: number;
-  /** …and so soon when another machine asks for its name. */
+  /** The shorter timeout that applies while another machine requests the node's name. */
   readonly contestedMs: number;
-  /** How often silence is looked for. */
+  /** Interval for checking heartbeats. */
   readonly checkMs: number;
 }
 
 export const LIVENESS: LivenessLimits = { ...BRAKE, silentMs: 40_000, contestedMs: 5_000, checkMs: 1_000 };
 
 interface Listening {
-  /** Monotonic time of the last heartbeat, or since when this host has listened for one. */
+  /** Monotonic time of the last heartbeat, or of when this host started waiting for one. */
   readonly sinceAt: number;
-  /** True when a heartbeat was heard: having just begun to listen is no sign of life. */
+  /** True once a heartbeat was received. Before that, a recent `sinceAt` does not mean that the node is alive. */
   readonly isHeard: boolean;
 }
 
@@ -33,7 +33,7 @@ export class Liveness {
   private readonly host: SourceHost;
   private readonly notify: Notify;
   private readonly limits: LivenessLimits;
-  /** By the node's key; forgotten when this host was deaf, since silence in that time says nothing. */
+  /** By node key. Cleared after this host was disconnected or stalled, since it may have missed heartbeats. */
   private readonly nodes = new Map<string, Listening>();
   private readonly beats: Subscription;
   private readonly stopStatus: () => void;
@@ -50,7 +50,7 @@ export class Liveness {
     this.limits = limits;
     this.brake = new Brake(host, limits);
     const { bus, clock } = host.world;
-    // The subject says whose heartbeat it is; but for the machine's epoch, what it carries is for people to read.
+    // The subject identifies the node. Apart from the epoch, the payload is informational.
     this.beats = bus.subscribe(host.subjects.beats, ({ subject, data }) => this.hear(tokenOf(subject), data));
     this.stopStatus = bus.onStatus(() => this.nodes.clear());
     this.checkedAt = clock.monotonic();
@@ -65,7 +65,7 @@ export class Liveness {
     this.timer.cancel();
   }
 
-  /** Only of nodes there are, so that strangers fill no memory, and of the machine that is the node. */
+  /** Ignores heartbeats of unknown nodes, which bounds memory, and those with an outdated epoch. */
   private hear(token: string, data: Uint8Array): void {
     const key = `nodes._.${token}`;
     const seen = this.host.view.get(key);
@@ -79,7 +79,7 @@ export class Liveness {
   private check(): void {
     const { clock } = this.host.world;
     const now = clock.monotonic();
-    // A host that stood still has not listened.
+    // This host was stalled and may have missed heartbeats.
     if (now - this.checkedAt >= this.limits.silentMs / 2) this.nodes.clear();
     this.checkedAt = now;
     if (this.due.size > 0) this.due.clear();
@@ -89,7 +89,7 @@ export class Liveness {
     for (const seen of this.host.view.all('nodes')) {
       const listening = this.nodes.get(seen.key);
       if (listening === undefined) {
-        // Not heard since this host began to listen: its time starts now.
+        // No heartbeat since this host started listening, so the timeout starts now.
         this.nodes.set(seen.key, { sinceAt: now, isHeard: false });
         continue;
       }
@@ -113,7 +113,7 @@ export class Liveness {
     return type === undefined ? undefined : { type };
   }
 
-  /** Silence is measured up to the last check, which is the last time that this host is known to have listened. */
+  /** Silence is measured up to the last check, the last time at which this host is known to have been listening. */
   private heartbeatEvent(key: string, { value, context }: State<NodeContext>): string | undefined {
     const listening = this.nodes.get(key);
     if (!listening) return undefined;
@@ -128,7 +128,7 @@ export class Liveness {
   }
 }
 
-/** 0 when it says none. */
+/** Returns 0 if the heartbeat has no epoch. */
 function epochIn(data: Uint8Array): number {
   try {
     const { epoch } = (decode(data) ?? {}) as { epoch?: unknown };

@@ -1,5 +1,5 @@
-// The Node actor's decisions: a node is described by its agent, gets a range of pod addresses, and is ready for as
-// long as its heartbeat is heard. It never touches the world.
+// The state machine of the Node actor: the agent reports the node's status, the node gets a pod CIDR, and it is ready
+// while its heartbeats arrive. It performs no I/O.
 
 import { assign, setup } from 'xstate';
 import type { Node, NodeStatus } from '../../schemas/node.ts';
@@ -20,17 +20,17 @@ export interface NodeContext extends Held {
   readonly object: Node;
   readonly described?: Readonly<Record<string, unknown>>;
   readonly clientStatus?: NodeStatus;
-  /** Ranges that the machine already has routes for, of no use to pods. */
+  /** CIDRs that the machine already routes, which the pod CIDR must avoid. */
   readonly avoidCidrs: readonly string[];
-  /** Epoch milliseconds of the last change between heard and silent. */
+  /** When the node's readiness last changed, in epoch milliseconds. */
   readonly changedAt: number;
-  /** The brake lets pods be driven away while the node is not ready. */
+  /** The eviction rate limiter has allowed evicting the pods while the node is not ready. */
   readonly isEvicting?: boolean;
-  /** Epoch milliseconds of the last time it did: the brake counts it after the node has come back, too. */
+  /** When eviction last began, in epoch milliseconds. The rate limiter counts it even after the node has recovered. */
   readonly evictedAt?: number;
 }
 
-/** Brings the taints up to date with the conditions that the node has in the state `value`. */
+/** Updates the taints from the conditions that the node has in the state `value`. */
 const retaint = (value: string) => ({ type: 'retaint' as const, params: { value } });
 const described = ({ context, event }: { context: NodeContext; event: NodeEvent }): NodeContext => {
   const {
@@ -57,16 +57,16 @@ const contestNote = {
 };
 
 const FIRST = { guard: 'isUnheld' as const, actions: 'take' as const };
-/** Who has just been granted the name has its time to come to be ready. */
+/** A new holder of the name gets time to become ready before another machine can replace it. */
 const TAKE_IDLE = {
   'node.claim': [FIRST, { guard: 'isOtherIdle' as const, actions: [takenNote, 'take' as const] }],
 };
-/** While nobody is heard under the node's name, whoever asks for it has it. */
+/** While the node is silent, any machine that requests the name gets it. */
 const TAKE = {
   'node.claim': [FIRST, { guard: 'isOther' as const, actions: [takenNote, 'take' as const] }],
 };
 
-/** The brake lets go of the pods of a node that is not ready, or holds them again. */
+/** Transitions in which the eviction rate limiter starts or stops evicting the pods of a node that is not ready. */
 function braked<Value extends string>(value: Value) {
   return {
     'node.evict': {
@@ -127,7 +127,7 @@ export const nodeMachine = setup({
   context: { object: {} as KubeObject, avoidCidrs: [], changedAt: 0 },
   initial: 'undescribed',
   states: {
-    // The agent says what it is before anything is decided for it.
+    // Waits for the agent's first status report.
     undescribed: {
       on: {
         'node.described': [

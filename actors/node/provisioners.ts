@@ -1,5 +1,4 @@
-// Which provisioners of volumes a node serves, and where their volumes can be used, where claims and users read it:
-// annotations of its object. Pure.
+// Annotates a Node with its volume provisioners and their topology keys, for claims and users to read. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
 import { PROVISIONERS, TOPOLOGY_KEYS } from '../../schemas/protocols/volume.ts';
 
@@ -8,14 +7,14 @@ export interface Serving {
   readonly topologyKeys?: Readonly<Record<string, readonly string[]>>;
 }
 
-/** The node with what its agent says; the same object when it says nothing new. */
+/** Applies the agent's report. Returns the same object if nothing changed. */
 export function withProvisioners(node: KubeObject, { provisioners, topologyKeys }: Serving): KubeObject {
   const keys = topologyKeys && JSON.stringify(topologyKeys);
   const named = annotated(node, PROVISIONERS, provisioners?.join(','));
   return annotated(named, TOPOLOGY_KEYS, keys === '{}' ? '' : keys);
 }
 
-/** Undefined: nothing is said. Empty: it is to have none. */
+/** An undefined `text` leaves the annotation unchanged, and an empty one removes it. */
 function annotated(node: KubeObject, name: string, text: string | undefined): KubeObject {
   const { annotations = {} } = node.metadata ?? {};
   if (text === undefined || (annotations[name] ?? '') === text) return node;

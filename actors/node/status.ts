@@ -1,4 +1,4 @@
-// What users see of a node: what its agent said of the machine, and whether its heartbeat is heard. Pure.
+// Computes a Node's status from the agent's report and the state of its heartbeat. Pure.
 import { findCondition } from '../../schemas/conditions.ts';
 import { timestamp } from '../../schemas/time.ts';
 import type { State } from '../kernel/activation/step.ts';
@@ -11,7 +11,7 @@ export interface Condition {
   readonly [more: string]: unknown;
 }
 
-/** What an agent reports; nobody knows it of a node that is not heard. */
+/** The conditions that an agent reports. They become Unknown when its heartbeats stop. */
 const REPORTED = ['MemoryPressure', 'DiskPressure', 'PIDPressure', 'Ready'];
 
 export function nodeStatus(state: State): Record<string, unknown> {

@@ -1,5 +1,5 @@
-// The taints that Troupe itself puts on a node, worked out from its conditions as Kubernetes' node controllers do it:
-// NoSchedule at once, NoExecute when the brake allows it. Those of users stay as they are. Pure.
+// Derives a node's built-in taints from its conditions, as Kubernetes' node controllers do: NoSchedule immediately, and
+// NoExecute when the eviction rate limiter allows it. Users' taints are unchanged. Pure.
 import type { Node } from '../../schemas/node.ts';
 import { type NodeConditionState, readinessIn, taintsIn } from '../../schemas/node-state.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -10,7 +10,7 @@ export const NOT_READY = 'node.kubernetes.io/not-ready';
 export const UNREACHABLE = 'node.kubernetes.io/unreachable';
 const UNSCHEDULABLE = 'node.kubernetes.io/unschedulable';
 
-/** Conditions that keep pods away while they are `True`. */
+/** Conditions that add a NoSchedule taint while they are `True`. */
 const PRESSURES: Readonly<Record<string, string>> = {
   MemoryPressure: 'node.kubernetes.io/memory-pressure',
   DiskPressure: 'node.kubernetes.io/disk-pressure',
@@ -25,7 +25,7 @@ const OWN: ReadonlySet<string> = new Set([
   ...Object.values(PRESSURES),
 ]);
 
-/** The node with the taints its conditions ask for; the same object when it has them already. */
+/** Applies the taints that the conditions require. Returns the same object if nothing changed. */
 export function withTaints(
   node: Node,
   conditions: readonly NodeConditionState[],

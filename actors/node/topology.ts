@@ -1,10 +1,10 @@
-// Where a node is, in the words of its CSI drivers: labels of its object, by which the drivers' volumes ask for nodes.
-// A label that is there already stands, and what a node may not say of itself no driver says for it. Pure.
+// Adds the topology labels of a node's CSI drivers to the Node, where volumes' node affinity matches them. Existing
+// labels are not overwritten, and labels that the node may not set itself are ignored. Pure.
 import { labelValueErrors, qualifiedNameErrors } from '../../schemas/names.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { mayLabel } from '../access/node-authorizer/own-node.ts';
 
-/** The same object when that is nothing new. */
+/** Returns the same object if nothing changed. */
 export function withTopology(node: KubeObject, topology: Readonly<Record<string, string>> = {}): KubeObject {
   const { labels = {} } = node.metadata ?? {};
   const added = Object.entries(topology).filter(

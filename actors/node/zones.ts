@@ -1,17 +1,17 @@
-// How fast pods may be driven away from nodes that are not ready, by Kubernetes' rules for zones: a fault of the
-// network is not a hundred dead machines. Pure: the nodes as a host sees them.
+// Kubernetes' per-zone rate limits for evicting pods from nodes that are not ready. They keep a network partition from
+// being treated as many failed machines. Pure: the input is the nodes in a host's view.
 import type { KubeObject } from '../../schemas/object.ts';
 
 export interface BrakeLimits {
-  /** Between one node and the next in a zone that is well: Kubernetes' node-eviction-rate of 0.1 a second. */
+  /** Interval between nodes in a healthy zone: Kubernetes' node-eviction-rate of 0.1 per second. */
   readonly evictEveryMs: number;
-  /** The same in a large zone of which most is unhealthy: secondary-node-eviction-rate. */
+  /** Interval between nodes in a large, mostly unhealthy zone: secondary-node-eviction-rate. */
   readonly evictSlowlyMs: number;
-  /** From this share of nodes on a zone counts as disturbed: unhealthy-zone-threshold. */
+  /** Fraction of unready nodes at which a zone is partially disrupted: unhealthy-zone-threshold. */
   readonly unhealthyShare: number;
-  /** A disturbed zone of up to so many nodes drives nothing away: large-cluster-size-threshold. */
+  /** A partially disrupted zone with at most this many nodes evicts nothing: large-cluster-size-threshold. */
   readonly smallZone: number;
-  /** Nodes that fall silent together are seen to do so within this; none is acted on before. */
+  /** Delay before acting on an unready node, so that nodes that fail together are all detected first. */
   readonly settleMs: number;
 }
 
@@ -23,25 +23,28 @@ export const BRAKE: BrakeLimits = {
   settleMs: 5_000,
 };
 
-/** A node as the brake sees it. */
+/** The state of a node that eviction rate limiting needs. */
 export interface Health {
   readonly key: string;
   readonly zone: string;
   readonly isReady: boolean;
-  /** RFC 3339: since when. The longest unready goes first, the same on every host. */
+  /** Time of the last readiness change, in RFC 3339. Every host picks the node that has been unready longest. */
   readonly since: string;
   readonly isEvicting: boolean;
 }
 
 export interface Zone {
   readonly nodes: readonly Health[];
-  /** A few unhealthy nodes are normal; most of them are a disturbance; all of them say nothing of any. */
+  /**
+   * Kubernetes' zone states: `disturbed` is PartialDisruption (most nodes unready), `dark` is FullDisruption (all
+   * nodes).
+   */
   readonly state: 'normal' | 'disturbed' | 'dark';
 }
 
 const REGION = 'topology.kubernetes.io/region';
 const ZONE = 'topology.kubernetes.io/zone';
-/** As many unhealthy nodes are never a disturbance. */
+/** A zone with at most this many unready nodes is never partially disrupted. */
 const FEW = 2;
 
 export function zoneOf({ metadata: { labels = {} } }: Pick<KubeObject, 'metadata'>): string {
@@ -67,18 +70,21 @@ export function zonesOf(nodes: Iterable<Health>, { unhealthyShare }: BrakeLimits
   return zones;
 }
 
-/** True when every node of the cluster is unhealthy: then it is the cluster's own eyes that are to be doubted. */
+/** True when every node of the cluster is unready, which suggests a control plane failure rather than failed nodes. */
 export function isAllDark(zones: ReadonlyMap<string, Zone>): boolean {
   return [...zones.values()].every(({ state }) => state === 'dark');
 }
 
-/** Milliseconds between two nodes of the zone; undefined: none. A dark zone among others is believed. */
+/**
+ * Returns the milliseconds between evictions of two nodes in the zone, or undefined to evict nothing. A fully disrupted
+ * zone is evicted at the normal rate, as long as another zone has ready nodes.
+ */
 export function paceOf({ state, nodes }: Zone, limits: BrakeLimits): number | undefined {
   if (state !== 'disturbed') return limits.evictEveryMs;
   return nodes.length > limits.smallZone ? limits.evictSlowlyMs : undefined;
 }
 
-/** Whose turn it is: always the same one, until the view shows that its pods are let go. */
+/** Returns the next node to evict. It stays the same node until the view shows that its eviction has started. */
 export function nextOf({ nodes }: Zone): Health | undefined {
   let next: Health | undefined;
   for (const node of nodes) {

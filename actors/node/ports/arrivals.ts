@@ -3,11 +3,11 @@
 /** Where the pod is. */
 export interface Arrival {
   readonly ip: string;
-  /** A process in its network namespace. */
+  /** A process in the pod's network namespace. */
   readonly pid: number;
 }
 
 export interface Arrivals {
-  /** Whether there are such connections. */
+  /** Whether the pod has connections that it has not accepted yet. */
   areAwaited(pod: Arrival): Promise<boolean>;
 }

@@ -1,13 +1,13 @@
-// The name server's way to the network. Real adapter: real-sockets.ts; twin: memory-sockets.ts; one conformance spec
-// holds for both.
+// The port through which the DNS server uses the network. The adapters real-sockets.ts and memory-sockets.ts pass the
+// same conformance spec.
 
-/** Where a server listens or is asked. IPv4 or IPv6. */
+/** The IPv4 or IPv6 address and the port of a DNS server. */
 export interface Place {
   readonly address: string;
   readonly port: number;
 }
 
-/** Undefined: say nothing. Never rejects. */
+/** Returns the response to a query, or undefined to send none. Never rejects. */
 export type Answering = (bytes: Uint8Array, way: Way) => Promise<Uint8Array | undefined>;
 
 export interface Exchange {
@@ -15,14 +15,14 @@ export interface Exchange {
   readonly bytes: Uint8Array;
   readonly way: Way;
   readonly timeoutMs: number;
-  /** What is none is waited past: anybody may send a datagram. */
+  /** Messages that fail this check are ignored, because any sender can spoof a datagram. */
   readonly isAnswer: (bytes: Uint8Array) => boolean;
 }
 
 export interface NameSockets {
-  /** Takes questions by UDP and TCP; `onEnd` hears why when it ended by itself. Rejects with SETUP. */
+  /** Serves queries over UDP and TCP. Calls `onEnd` with the reason if the listener fails later. Rejects with SETUP. */
   listen(place: Place, answer: Answering, onEnd: (why: string) => void): Promise<NameListener>;
-  /** Sends a question from a port of its own. Rejects with UNAVAILABLE or TIMEOUT. */
+  /** Sends a query from a new source port and returns the response. Rejects with UNAVAILABLE or TIMEOUT. */
   exchange(question: Exchange): Promise<Uint8Array>;
 }
 

@@ -1,5 +1,5 @@
-// Where a machine is asked over HTTP whether it has pods of a Service. Real adapter: real.ts; twin: memory.ts. One
-// conformance spec holds for both.
+// The port for health check node ports: HTTP servers that report to a load balancer whether this node has endpoints of
+// a Service. The adapters real.ts and memory.ts pass the same conformance spec.
 
 export interface HealthAnswer {
   readonly status: 200 | 503;
@@ -8,11 +8,11 @@ export interface HealthAnswer {
 }
 
 export interface HealthDoors {
-  /** Answers every request at this port of all the machine's addresses. Rejects with SETUP when the port is taken. */
+  /** Answers every request to this port on all addresses of the machine. Rejects with SETUP if the port is in use. */
   open(port: number, answer: () => HealthAnswer): Promise<HealthDoor>;
 }
 
 export interface HealthDoor {
-  /** Resolves when the port is free. */
+  /** Resolves when the port is released. */
   close(): Promise<void>;
 }

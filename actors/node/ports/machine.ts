@@ -1,75 +1,76 @@
-// The ports of a node's agent beside the container runtime: its private files, and what else it touches on the machine.
-// Real adapters: files/real.ts, runtime/pod-cgroups.ts; twins: files/memory.ts, runtime/memory-cgroups.ts. One
-// conformance spec holds for both of each.
+// The agent's ports other than the container runtime: private files, cgroups, disk usage and resource levels. The real
+// adapters (files/real.ts, runtime/pod-cgroups.ts) and the in-memory ones (files/memory.ts, runtime/memory-cgroups.ts)
+// pass the same conformance specs.
 
 /**
- * The agent's private directory. Paths are relative, with `/` between their parts; one that would leave the directory
- * is refused with BAD_REQUEST. Files have mode 0600, directories 0700.
+ * The agent's private directory. Paths are relative and separated by `/`; a path that escapes the directory fails with
+ * BAD_REQUEST. Files have mode 0600, directories 0700.
  */
 export interface Files {
-  /** The path as the container runtime has to be told it. */
+  /** The absolute path to pass to the container runtime. */
   absolute(path: string): string;
-  /** Makes a directory with its parents; nothing happens when it exists. */
+  /** Creates a directory and its parents. Does nothing if it exists. */
   makeDirectory(path: string): Promise<void>;
-  /** The content, or undefined when there is no such file. */
+  /** Returns the content, or undefined if the file does not exist. */
   read(path: string): Promise<Uint8Array | undefined>;
-  /** Replaces the whole content at once: a reader, also one after a crash, sees the old or the new. */
+  /** Replaces the content atomically: a reader sees the old or the new content, even after a crash. */
   write(path: string, content: Uint8Array): Promise<void>;
-  /** Names in a directory in order; none when it is missing. */
+  /** The sorted names in a directory. Empty if it does not exist. */
   list(path: string): Promise<string[]>;
-  /** Removes a file, or a directory with all it holds; nothing happens when it is missing. */
+  /** Removes a file, or a directory recursively. Does nothing if it does not exist. */
   remove(path: string): Promise<void>;
-  /** Gives a file another name, at once; NOT_FOUND when it is missing. What has it open goes on with it. */
+  /** Renames a file atomically. Open handles stay valid. Errors: NOT_FOUND. */
   rename(from: string, to: string): Promise<void>;
-  /** Bytes in the file, or undefined when it is missing. */
+  /** The file's size, or undefined if it does not exist. */
   sizeBytes(path: string): Promise<number | undefined>;
-  /** At most `maxBytes` from `offset`; empty at the end and when the file is missing. */
+  /** Reads at most `maxBytes` from `offset`. Empty at the end of the file, or if it does not exist. */
   readRange(path: string, offset: number, maxBytes: number): Promise<Uint8Array>;
   /**
-   * Yields once when it listens, and then whenever the file may have grown, until `signal` is aborted. It may yield
-   * for nothing; a change that comes while the last one is being looked at is not lost.
+   * Yields once when the watch is established, then whenever the file may have grown, until `signal` is aborted.
+   * Spurious yields are possible. A change that occurs while the consumer is busy is not lost.
    */
   changes(path: string, signal: AbortSignal): AsyncIterable<void>;
 }
 
-/** What a control group and all below it may have together. Undefined: as much as there is. */
+/** The limits of a cgroup, including its descendants. Undefined means unlimited. */
 export interface CgroupBounds {
-  /** Weight against others when processors are short: 1024 for each core asked for. */
+  /** Relative weight under CPU contention: 1024 per requested core. */
   readonly cpuShares: number;
-  /** Microseconds of processor time in each 100 ms. */
+  /** Microseconds of CPU time per 100 ms. */
   readonly cpuQuotaMicros: number | undefined;
   readonly memoryBytes: number | undefined;
   readonly processes: number | undefined;
 }
 
 /**
- * The control groups of pods, named by paths such as `/troupe/pod1`. The runtime puts each container into a group
- * of its own below its pod's.
+ * The cgroups of pods, named by paths such as `/troupe/pod1`. The runtime creates a child cgroup for each container.
  */
 export interface Cgroups {
-  /** Makes the group and sets its bounds; asked again, sets them anew. SETUP when the machine cannot bound it so. */
+  /** Creates the cgroup if necessary and sets its limits. Errors: SETUP if the machine cannot enforce them. */
   bound(group: string, bounds: CgroupBounds): Promise<void>;
-  /** The bounds that hold now, or undefined when there is no such group. */
+  /** The current limits, or undefined if the cgroup does not exist. */
   boundsOf(group: string): Promise<CgroupBounds | undefined>;
-  /** Processes and threads in the group and all below it; undefined: no such group, or nobody counts. */
+  /**
+   * Processes and threads in the cgroup and its descendants. Undefined if it does not exist or they are not counted.
+   */
   processesOf(group: string): Promise<number | undefined>;
-  /** Removes it with all below it, unless processes are left in it; nothing happens when it is missing. */
+  /** Removes the cgroup and its descendants unless processes remain. Does nothing if it does not exist. */
   remove(group: string): Promise<void>;
 }
 
 export interface DiskSpace {
   readonly capacityBytes: number;
-  /** What programs without special rights may still write. */
+  /** Space available to unprivileged processes. */
   readonly availableBytes: number;
 }
 
-/** How full the machine's file systems are. Real adapter: disk/real.ts; twin: disk/memory.ts. */
+/** Reports filesystem usage. Real adapter: disk/real.ts; in-memory adapter: disk/memory.ts. */
 export interface DiskUsage {
-  /** Of the file system that holds the path. Rejects when there is no such path. */
+  /** The space of the filesystem that contains `path`. Rejects if the path does not exist. */
   space(path: string): Promise<DiskSpace>;
 }
 
-/** What kubelet watches of a machine, in kubelet's names. */
+/** kubelet's eviction signals. */
 export type Signal =
   | 'memory.available'
   | 'nodefs.available'
@@ -78,16 +79,16 @@ export type Signal =
   | 'imagefs.inodesFree'
   | 'pid.available';
 
-/** Bytes, or a number of inodes or process ids. */
+/** In bytes, inodes or process IDs. */
 export interface Level {
   readonly capacity: number;
   readonly available: number;
 }
 
-/** A signal that the machine does not tell is absent. */
+/** Signals that the machine does not report are absent. */
 export type Levels = Readonly<Partial<Record<Signal, Level>>>;
 
-/** How much is left of the machine. Real adapter: pressure/real.ts; twin: pressure/memory.ts. */
+/** Reports the machine's available resources. Real adapter: pressure/real.ts; in-memory adapter: pressure/memory.ts. */
 export interface MachineLevels {
   read(): Promise<Levels>;
 }

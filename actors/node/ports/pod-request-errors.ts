@@ -1,4 +1,4 @@
-// In which words a request to a pod fails, the same for the real side and its twin. Pure.
+// Errors of a request to a pod, shared by the real and the in-memory adapter. Pure.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { PodMessage, PodRequest } from './pod-requests.ts';
 

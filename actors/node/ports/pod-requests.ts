@@ -1,21 +1,21 @@
-// One request to a pod of this node and its answer, by HTTP or NATS: the port behind Services that are NATS subjects.
-// Real adapter: real.ts; twin: memory.ts. One conformance spec holds for both. Each request leaves no timer and no
-// socket behind.
+// The port for sending one HTTP or NATS request to a pod on this node, used by Services that are exposed as NATS
+// subjects. No request leaves a timer or socket behind. The adapters real.ts and memory.ts pass the same conformance
+// spec.
 
 interface Asked {
   readonly host: string;
   readonly port: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array;
-  /** Bound on the whole. */
+  /** The timeout for the whole request. */
   readonly timeoutMs: number;
-  /** A longer answer is none. */
+  /** The maximum size of the response body. */
   readonly mostBytes: number;
 }
 
 export interface PodRequest extends Asked {
   readonly method: string;
-  /** With its query, beginning with `/`. */
+  /** Starts with `/` and includes the query string. */
   readonly path: string;
 }
 
@@ -25,17 +25,17 @@ export interface PodMessage extends Asked {
 
 export interface PodAnswer {
   readonly status: number;
-  /** Lower-case names; several of one name are joined by commas. */
+  /** Names are lower case. Repeated headers are joined with commas. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array;
 }
 
 /**
- * Asks a pod. Rejects with UNAVAILABLE (nobody takes the connection, or it breaks), TIMEOUT (perhaps done), TOO_LARGE
- * (the answer has more than `mostBytes`).
+ * Sends requests to pods. Rejects with UNAVAILABLE if the connection is refused or breaks, TIMEOUT if the outcome is
+ * unknown, or TOO_LARGE if the response exceeds `mostBytes`.
  */
 export interface PodRequests {
   request(asked: PodRequest): Promise<PodAnswer>;
-  /** The same of a pod that is a NATS server: who listens there answers; when nobody does, it is UNAVAILABLE. */
+  /** Sends a NATS request to a pod that runs a NATS server. Rejects with UNAVAILABLE if there are no responders. */
   ask(asked: PodMessage): Promise<Omit<PodAnswer, 'status'>>;
 }

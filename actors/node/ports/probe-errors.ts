@@ -1,5 +1,5 @@
-// The words in which an attempt to reach a container fails: those of kubelet, so that what people search for is found.
-// Pure; the real prober and its twin share them.
+// Error messages of failed probes. They match kubelet's, so that users can search for them. Pure; shared by the real
+// and the in-memory prober.
 import type { GrpcQuestion, HttpQuestion, Place } from './prober.ts';
 
 /** `10.0.0.1:80`, `[fd00::1]:80`. */
@@ -18,7 +18,7 @@ const CONNECT_WORDS: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'i/o timeout',
 };
 
-/** Why a connection was not made. `code` is the system's. */
+/** The message for a failed connection. `code` is the system error code. */
 export function dialFailure(place: Place, code: string | undefined, message: string): string {
   if (code === 'ENOTFOUND' || code === 'EAI_AGAIN') return `dial tcp: lookup ${place.host}: no such host`;
   return `dial tcp ${addressOf(place)}: ${CONNECT_WORDS[code ?? ''] ?? message}`;

@@ -1,8 +1,8 @@
-// What a node asks of a container over the network: the port behind probes and HTTP hooks. It tells what was answered
-// and in which words an attempt failed; what that means for the container is decided elsewhere. Real adapter: real.ts;
-// twin: simulated/prober.ts. One conformance spec holds for both. Each question leaves no timer and no socket behind.
+// The port for network probes and HTTP lifecycle hooks. It reports the response or the failure message, and the caller
+// decides what that means for the container. No request leaves a timer or socket behind. The adapters real.ts and
+// simulated/prober.ts pass the same conformance spec.
 
-/** Where a question goes. `host` is an address or a name. */
+/** The destination of a probe. `host` is an IP address or a hostname. */
 export interface Place {
   readonly host: string;
   readonly port: number;
@@ -10,27 +10,27 @@ export interface Place {
 }
 
 export interface HttpQuestion extends Place {
-  /** A certificate is not verified. */
+  /** Certificates are not verified. */
   readonly scheme: 'HTTP' | 'HTTPS';
-  /** With its query, beginning with `/`. */
+  /** Starts with `/` and includes the query string. */
   readonly path: string;
   readonly headers: readonly { readonly name: string; readonly value: string }[];
 }
 
 export interface GrpcQuestion extends Place {
-  /** Empty: the server as a whole. */
+  /** An empty string checks the server as a whole. */
   readonly service: string;
 }
 
-/** Why there was no answer, in the words that users of Kubernetes know. */
+/** Why the probe got no response, in the kubelet's wording. */
 export interface NoAnswer {
   readonly failure: string;
 }
 
 export interface HttpAnswer {
-  /** That of the last answer: redirections on the same host are followed. */
+  /** The status of the final response. Redirects to the same host are followed. */
   readonly status: number;
-  /** At most {@link LONGEST_BODY_BYTES} of it. */
+  /** Truncated to {@link LONGEST_BODY_BYTES}. */
   readonly body: string;
 }
 
@@ -39,12 +39,12 @@ export interface GrpcAnswer {
   readonly serving: string;
 }
 
-/** Asks containers over the network. Never rejects. */
+/** Probes containers over the network. Never rejects. */
 export interface Prober {
   http(question: HttpQuestion): Promise<HttpAnswer | NoAnswer>;
-  /** Undefined: the port takes connections. */
+  /** Resolves to undefined if the port accepts connections. */
   tcp(place: Place): Promise<NoAnswer | undefined>;
-  /** Asks `grpc.health.v1.Health/Check`. */
+  /** Calls `grpc.health.v1.Health/Check`. */
   grpc(question: GrpcQuestion): Promise<GrpcAnswer | NoAnswer>;
 }
 

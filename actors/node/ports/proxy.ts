@@ -1,62 +1,64 @@
-// Where the packets of Services go on one node, and the port that makes a machine lead them there. Addresses and names
-// in it have been checked: they are safe in the words of a packet filter.
+// The Service routes of one node, and the port that installs them on the machine. Their addresses and names are already
+// validated and safe to use in packet filter rules.
 
-/** One pod, or whatever else answers, at one of its ports. */
+/** The address and port of one endpoint, usually a pod. */
 export interface Target {
   readonly ip: string;
   readonly port: number;
-  /** On this node. */
+  /** The endpoint is on this node. */
   readonly isLocal: boolean;
 }
 
 /** One port of one Service. */
 export interface PortRoute {
-  /** `default/web/tcp/80`, unique. */
+  /** A unique key, such as `default/web/tcp/80`. */
   readonly id: string;
   readonly protocol: 'tcp' | 'udp';
-  /** At the addresses of the Service. */
+  /** The Service port. */
   readonly port: number;
-  /** Absent when another Service has it. */
+  /** Absent if another Service uses this IP. */
   readonly clusterIP?: string;
   readonly externalIPs: readonly string[];
-  /** Addresses of load balancers, and who may come in by them; nobody named: everybody. */
+  /** The load balancer IPs. If `isRestricted` is set, only clients in `sourceRanges` may use them. */
   readonly balancerIPs: readonly string[];
   readonly sourceRanges: readonly string[];
   readonly isRestricted: boolean;
-  /** At all addresses of every node. */
+  /** Served on all addresses of every node. */
   readonly nodePort?: number;
-  /** Where packets go; without any they are refused. */
+  /** The endpoints to route to. If there are none, packets are rejected. */
   readonly targets: readonly Target[];
-  /** Where those go that are to stay on this node; without any they are dropped. */
+  /** The endpoints for a Local traffic policy. If there are none, such traffic is not forwarded. */
   readonly local: readonly Target[];
-  /** Packets of the cluster stay on this node. */
+  /** `internalTrafficPolicy: Local`: in-cluster traffic uses only this node's endpoints. */
   readonly isInsideLocal: boolean;
-  /** Packets from outside stay on this node, and keep the address of who sent them. */
+  /** `externalTrafficPolicy: Local`: external traffic uses only this node's endpoints and keeps its source address. */
   readonly isOutsideLocal: boolean;
-  /** A client stays with its target for so long after its last connection; absent: each connection is drawn anew. */
+  /**
+   * How long a client sticks to its target after its last connection. If absent, each connection gets a random target.
+   */
   readonly affinitySeconds?: number;
 }
 
-/** By their ids. One that is the same object as before has not changed. */
+/** Routes by ID. An unchanged route keeps its object identity. */
 export type PortRoutes = ReadonlyMap<string, PortRoute>;
 
 /**
- * Leads packets of Services. Real adapter: network/nftables/real-rules.ts; twin: memory-rules.ts. What others have put
- * into the machine's packet filter is never touched.
+ * Routes Service traffic. The adapters include network/nftables/real-rules.ts and memory-rules.ts. Rules of other
+ * programs are never changed.
  */
 export interface PacketRules {
   /**
-   * From now on packets go this way; `own` is the range of this node's pods. Only what differs is written, and all of
-   * it at once: on SETUP nothing has changed. Connections that stand go on. Resolves to what could not be done beside.
+   * Replaces the installed routes. `own` is this node's pod CIDR. Only the differences are written, atomically: after a
+   * SETUP error nothing has changed. Existing connections continue. Resolves to warnings.
    */
   keep(own: string, routes: PortRoutes): Promise<readonly string[]>;
-  /** Whether all is as it was kept last; if not, the next `keep` puts it right. */
+  /** Whether the rules are unchanged since the last `keep`. If not, the next `keep` repairs them. */
   isIntact(): Promise<boolean>;
 }
 
 /** The node's own backend for the `kubernetes` Service, used while no gateway is exposed. */
 export interface ApiRelay {
-  /** Serves the pods of this range, and resolves to where it listens. */
+  /** Starts serving the pods of this CIDR, and resolves to the listening address. */
   open(podCIDR: string): Promise<Target>;
   close(): void;
 }

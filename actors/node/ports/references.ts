@@ -1,6 +1,6 @@
-// What an agent may know of the objects that its pods refer to: ConfigMaps, Secrets, claims with their volumes, and
-// the newest labels of the pods themselves. Read from the cluster when they are needed and followed while a pod uses
-// them. It never lists, and it never keeps a Secret on disk.
+// The port through which an agent reads the objects that its pods reference: ConfigMaps, Secrets, claims and their
+// volumes, and the pods' own latest labels. Objects are fetched on demand and watched while a pod uses them. It never
+// lists objects, and never stores a Secret on disk.
 import type { KubeObject } from '../../../schemas/object.ts';
 
 export type ConfigPlural = 'configmaps' | 'secrets';
@@ -13,11 +13,11 @@ export interface Reference {
 }
 
 export interface References {
-  /** The object as the cluster holds it now, undefined when there is none. Rejects with UNAVAILABLE or TIMEOUT. */
+  /** The current object, or undefined if it does not exist. Rejects with UNAVAILABLE or TIMEOUT. */
   get(reference: Reference): Promise<KubeObject | undefined>;
   /**
-   * Calls `changed` soon after the object was made, changed or deleted, also when the news of it was lost; it may call
-   * for nothing. Ends when the returned function is called. Follow first and get then, so that nothing falls between.
+   * Calls `changed` soon after the object is created, updated or deleted, even if the notification was lost. Spurious
+   * calls are possible. Returns a function that ends the watch. Call this before `get`, so that no change is missed.
    */
   follow(reference: Reference, changed: () => void): () => void;
 }

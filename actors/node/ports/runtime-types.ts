@@ -10,11 +10,11 @@ export interface RuntimeVersion {
 }
 
 export interface RuntimeStatus {
-  /** True when containers can be made. */
+  /** True if the runtime can create containers. */
   readonly ready: boolean;
-  /** True when sandboxes get addresses. */
+  /** True if the runtime can set up sandbox networks. */
   readonly networkReady: boolean;
-  /** Why not, in the runtime's words; empty when all is well. */
+  /** The runtime's reason for not being ready. Empty if it is ready. */
   readonly message: string;
 }
 
@@ -22,7 +22,7 @@ export interface PortMapping {
   readonly protocol: 'TCP' | 'UDP' | 'SCTP';
   readonly containerPort: number;
   readonly hostPort: number;
-  /** Empty: all addresses. */
+  /** Empty means all addresses. */
   readonly hostIP?: string;
 }
 
@@ -61,7 +61,7 @@ export interface SandboxConfig {
   readonly portMappings?: readonly PortMapping[];
   readonly labels?: Labels;
   readonly annotations?: Labels;
-  /** Path in the cgroup tree. Give each pod its own; the runtime makes it and never removes it. */
+  /** The parent cgroup, which should be unique per pod. The runtime creates it but never removes it. */
   readonly cgroupParent?: string;
   readonly namespaces?: NamespaceModes;
   readonly sysctls?: Readonly<Record<string, string>>;
@@ -94,11 +94,11 @@ export interface SandboxStatus extends Sandbox {
   /** The pod's address; undefined with hostNetwork and when the sandbox is stopped. */
   readonly ip: string | undefined;
   readonly additionalIPs: readonly string[];
-  /** Path of the network namespace, as the runtime sees it; undefined with hostNetwork or when it does not tell. */
+  /** The path of the network namespace as the runtime sees it. Undefined with hostNetwork or if not reported. */
   readonly netns: string | undefined;
-  /** Process id of the sandbox's pause process; undefined when it does not run. */
+  /** The PID of the sandbox's pause process. Undefined if it is not running. */
   readonly pid: number | undefined;
-  /** The control group the sandbox was put below; undefined when the runtime does not tell. */
+  /** The sandbox's parent cgroup. Undefined if the runtime does not report it. */
   readonly cgroupParent: string | undefined;
 }
 
@@ -113,11 +113,11 @@ export interface Mount {
 export interface Device {
   readonly containerPath: string;
   readonly hostPath: string;
-  /** Letters of `rwm`. */
+  /** Any combination of `r`, `w` and `m`. */
   readonly permissions: string;
 }
 
-/** Absent or 0: no limit, or the runtime's default. */
+/** A value that is absent or 0 means no limit, or the runtime's default. */
 export interface ContainerResources {
   readonly cpuPeriodMicros?: number;
   readonly cpuQuotaMicros?: number;
@@ -141,7 +141,7 @@ export interface ContainerSecurity {
   readonly readonlyPaths?: readonly string[];
   /** Default: RuntimeDefault, or Unconfined when privileged. */
   readonly seccomp?: SeccompProfile;
-  /** Default: RuntimeDefault if the machine has AppArmor. If it has not, the runtime accepts only Unconfined. */
+  /** Default: RuntimeDefault if the machine has AppArmor. Without AppArmor, the runtime accepts only Unconfined. */
   readonly appArmor?: { readonly type: SeccompProfile['type']; readonly localhostProfile?: string };
 }
 
@@ -161,12 +161,12 @@ export interface ContainerConfig {
   readonly devices?: readonly Device[];
   readonly labels?: Labels;
   readonly annotations?: Labels;
-  /** Relative to the sandbox's log directory; absent: what the container writes is lost. */
+  /** Relative to the sandbox's log directory. If absent, the container's output is discarded. */
   readonly logPath?: string;
   readonly stdin?: boolean;
   readonly stdinOnce?: boolean;
   readonly tty?: boolean;
-  /** Must agree with the sandbox's. */
+  /** Must match the sandbox's namespaces. */
   readonly namespaces?: NamespaceModes;
   readonly resources?: ContainerResources;
   readonly security?: ContainerSecurity;
@@ -195,9 +195,9 @@ export interface ContainerStatus extends Omit<Container, 'sandboxId'> {
   /** `Completed`, `Error`, `OOMKilled`, `StartError`, `Unknown`, or empty while it runs. */
   readonly reason: string;
   readonly message: string;
-  /** Absolute; empty when nothing is kept. */
+  /** An absolute path, or empty if the container has no log. */
   readonly logPath: string;
-  /** Process id of the container's first process; undefined when it does not run or the runtime does not tell. */
+  /** The PID of the container's init process. Undefined if it is not running or not reported. */
   readonly pid: number | undefined;
 }
 
@@ -205,14 +205,14 @@ export interface ContainerFilter {
   readonly id?: string;
   readonly sandboxId?: string;
   readonly state?: ContainerState;
-  /** All of them must match. */
+  /** All labels must match. */
   readonly labels?: Labels;
 }
 
 export interface SandboxFilter {
   readonly id?: string;
   readonly state?: SandboxState;
-  /** All of them must match. */
+  /** All labels must match. */
   readonly labels?: Labels;
 }
 
@@ -247,9 +247,9 @@ export interface ContainerStats {
   readonly memoryWorkingSetBytes: number;
   readonly memoryUsageBytes: number;
   readonly memoryRssBytes: number;
-  /** What the container wrote into its own layer. */
+  /** The size of the container's writable layer. */
   readonly writableBytes: number;
-  /** When that was measured, in epoch milliseconds; 0 if not yet. containerd measures every ten seconds. */
+  /** When the writable layer was measured, in epoch milliseconds, or 0. containerd measures it every ten seconds. */
   readonly writableAt: number;
 }
 
@@ -258,18 +258,18 @@ export interface Image {
   readonly tags: readonly string[];
   readonly digests: readonly string[];
   readonly sizeBytes: number;
-  /** The user the image asks for; undefined when it asks by name or not at all. */
+  /** The image's numeric user. Undefined if the image sets a user name or no user. */
   readonly uid: number | undefined;
   readonly userName: string;
-  /** The runtime needs it itself, as it does the image of sandboxes: it must not be removed. */
+  /** The runtime needs the image itself, like the pause image, so it must not be removed. */
   readonly isPinned: boolean;
 }
 
-/** How far a pull has come. */
+/** The progress of an image pull. */
 export interface PullProgress {
-  /** Fetched so far, as the registry sends it. */
+  /** Compressed bytes downloaded so far. */
   readonly bytes: number;
-  /** Of the whole image, as soon as it is known. */
+  /** The size of the whole image, once it is known. */
   readonly totalBytes?: number;
 }
 

@@ -1,9 +1,8 @@
-// The port to a container runtime: what an agent asks of CRI v1, in our own shapes. The real side is `cri.ts`, its
-// twin is `simulated/runtime.ts`; one conformance spec holds for both. No call is retried here: the agent decides.
-// Times are milliseconds since the epoch, 0 when unknown. Ids are opaque strings.
+// The container runtime port: the parts of the Kubernetes CRI v1 API that an agent uses, with Troupe's own types. The
+// adapters `cri.ts` and `simulated/runtime.ts` pass the same conformance spec. Retries are left to the agent. Times are
+// epoch milliseconds, or 0 if unknown. IDs are opaque strings.
 //
-// Every call fails with a TroupeError of code `RUNTIME` whose details are {@link RuntimeErrorDetails}. Source of the
-// shapes: the CRI v1 API of Kubernetes.
+// A failed call throws a TroupeError with the code `RUNTIME` and {@link RuntimeErrorDetails}.
 import { hasCode, type TroupeError } from '../../../schemas/errors.ts';
 import type {
   AttachRequest,
@@ -30,10 +29,12 @@ import type {
 export type * from './runtime-types.ts';
 
 /**
- * Why a call failed, so that the agent need not read texts.
- * `notFound`: no such sandbox or container. `alreadyExists`: the name and attempt are taken; `details.id` is the one
- * that has them, when the runtime tells: adopt it. `unavailable`: nobody answers. `startError`: the runtime could not
- * start the container's command. `timeout`: no answer in time, or the command of `execSync` ran too long.
+ * Classifies a failure, so that the agent does not have to parse messages.
+ * - `notFound`: the sandbox or container does not exist.
+ * - `alreadyExists`: the name and attempt are in use. Adopt `details.id`, if the runtime reports it.
+ * - `unavailable`: the runtime is unreachable.
+ * - `startError`: the runtime could not start the container's command.
+ * - `timeout`: the deadline passed, or the command of `execSync` ran too long.
  */
 export type RuntimeErrorKind =
   | 'notFound'
@@ -52,19 +53,19 @@ export interface RuntimeErrorDetails {
   readonly kind: RuntimeErrorKind;
   /** The call that failed, such as `PullImage`. */
   readonly call: string;
-  /** With `alreadyExists`: the id that owns the name. */
+  /** For `alreadyExists`, the ID of the existing sandbox or container. */
   readonly id?: string;
 }
 
-/** The kind of a runtime's error, or undefined when `error` is something else. */
+/** Returns the kind of a runtime error, or undefined for any other error. */
 export function runtimeErrorKind(error: unknown): RuntimeErrorKind | undefined {
   if (!hasCode(error, 'RUNTIME')) return undefined;
   return (error as TroupeError).details.kind as RuntimeErrorKind | undefined;
 }
 
 /**
- * What the runtime announces. `id` is a container's or a sandbox's. Events can be lost; `resync` comes after each
- * (re)connect, and whoever listens must then list again. After `resync` nothing is lost until the next one.
+ * An event of the runtime. `id` identifies a container or a sandbox. Events can be lost, so each (re)connect yields
+ * `resync`, and the consumer must then relist. No event is lost between one `resync` and the next.
  */
 export type RuntimeEvent =
   | { readonly type: 'resync' }
@@ -82,30 +83,30 @@ export interface TerminalSize {
   readonly rows: number;
 }
 
-/** A process in a container, with its streams. Both outputs must be read, or it stops at full pipes. */
+/** A process in a container, with its streams. Read both outputs, or it blocks when a pipe fills. */
 export interface Process {
-  /** Resolves when more can be taken; what an ended process does not read is dropped. */
+  /** Resolves when the stream can accept more. Input for an exited process is dropped. */
   write(bytes: Uint8Array): Promise<void>;
-  /** Nothing more comes on its standard input. */
+  /** Closes standard input. */
   endInput(): Promise<void>;
-  /** Can be read once. With a terminal all output is here. */
+  /** Can be read once. With a TTY, it also carries stderr. */
   readonly stdout: AsyncIterable<Uint8Array>;
   readonly stderr: AsyncIterable<Uint8Array>;
   resize(size: TerminalSize): void;
-  /** The exit code. Rejects with `RUNTIME` when it is not known, also because of {@link Process.close}. */
+  /** The exit code. Rejects with `RUNTIME` if it is unknown, such as after {@link Process.close}. */
   readonly exited: Promise<number>;
-  /** Lets go of it. A command run by `exec` does not outlive this for long; a container goes on. */
+  /** Closes the streams. An `exec` command is terminated shortly after, and an attached container keeps running. */
   close(): void;
 }
 
 /** A connection into a pod. */
 export interface Connection {
   write(bytes: Uint8Array): Promise<void>;
-  /** Half-close: nothing more is written. */
+  /** Half-closes the connection for writing. */
   end(): Promise<void>;
   /** Can be read once. */
   readonly output: AsyncIterable<Uint8Array>;
-  /** Rejects with `RUNTIME` when nobody listens on the port; resolves when the connection ends. */
+  /** Rejects with `RUNTIME` if the connection is refused. Resolves when it closes normally. */
   readonly failed: Promise<void>;
   close(): void;
 }
@@ -125,47 +126,50 @@ export interface Runtime {
   version(): Promise<RuntimeVersion>;
   status(): Promise<RuntimeStatus>;
 
-  /** Makes the pod's sandbox with its network; returns its id. Fails with `alreadyExists` for a taken attempt. */
+  /** Creates the pod's sandbox and network, and returns its ID. Fails with `alreadyExists` if the attempt is in use. */
   runPodSandbox(config: SandboxConfig): Promise<string>;
-  /** Kills what runs in it and gives its address back. Idempotent; unknown ids are no error. */
+  /** Kills the sandbox's containers and releases its IP. Idempotent, also for unknown IDs. */
   stopPodSandbox(id: string): Promise<void>;
-  /** Removes it with its containers. Idempotent; unknown ids are no error. */
+  /** Removes the sandbox and its containers. Idempotent, also for unknown IDs. */
   removePodSandbox(id: string): Promise<void>;
   podSandboxStatus(id: string): Promise<SandboxStatus>;
   listPodSandbox(filter?: SandboxFilter): Promise<Sandbox[]>;
 
   /** Returns the container's id. Fails with `imageNotFound` when the image was not pulled. */
   createContainer(sandboxId: string, config: ContainerConfig, sandbox: SandboxConfig): Promise<string>;
-  /** Fails with `startError` when the command cannot run; the container is then exited with code 128 or 127. */
+  /** Fails with `startError` if the command cannot run. The container then has exit code 128 or 127. */
   startContainer(id: string): Promise<void>;
-  /** The image's stop signal, then after `graceSeconds` SIGKILL; resolves when it has exited. Idempotent. */
+  /**
+   * Sends the image's stop signal, and SIGKILL after `graceSeconds`. Resolves when the container has exited.
+   * Idempotent.
+   */
   stopContainer(id: string, graceSeconds: number): Promise<void>;
-  /** Idempotent; unknown ids are no error. Kills a running one. */
+  /** Kills the container if it is running. Idempotent, also for unknown IDs. */
   removeContainer(id: string): Promise<void>;
   listContainers(filter?: ContainerFilter): Promise<Container[]>;
   containerStatus(id: string): Promise<ContainerStatus>;
   updateContainerResources(id: string, resources: ContainerResources): Promise<void>;
-  /** After the log file was renamed: the runtime opens it anew. */
+  /** Makes the runtime reopen the log file after it was rotated. */
   reopenContainerLog(id: string): Promise<void>;
 
-  /** Runs a command in a running container to its end; `timeout` when it takes longer than `timeoutSeconds`. */
+  /** Runs a command to completion in a running container. Fails with `timeout` after `timeoutSeconds`. */
   execSync(id: string, command: readonly string[], timeoutSeconds: number): Promise<ExecResult>;
   /** Runs a command in a running container, with its streams. */
   exec(request: ExecRequest): Promise<Process>;
-  /** Joins the streams of a running container's own process. `stdin` needs a container that was made with it. */
+  /** Attaches to the main process of a running container. `stdin` requires a container that was created with it. */
   attach(request: AttachRequest): Promise<Process>;
-  /** Connects to a port on the pod's own localhost. A refusal comes by {@link Connection.failed}. */
+  /** Connects to a port on the pod's localhost. {@link Connection.failed} reports a refused connection. */
   portForward(sandboxId: string, port: number): Promise<Connection>;
 
   containerStats(id: string): Promise<ContainerStats>;
   listContainerStats(filter?: Omit<ContainerFilter, 'state'>): Promise<ContainerStats[]>;
 
-  /** Undefined when the image is not here. */
+  /** Returns undefined if the image is not present on the node. */
   imageStatus(image: string): Promise<Image | undefined>;
   listImages(): Promise<Image[]>;
   /**
-   * Returns the reference to create containers from. `onProgress` is called now and then while something is fetched;
-   * a runtime that cannot tell never calls it.
+   * Returns the image reference for creating containers. `onProgress` is called periodically during the download, if
+   * the runtime reports progress.
    */
   pullImage(
     image: string,
@@ -176,7 +180,7 @@ export interface Runtime {
   removeImage(image: string): Promise<void>;
   imageFsInfo(): Promise<FilesystemUsage[]>;
 
-  /** Reconnects by itself until `signal` is aborted or the runtime is closed, then ends. */
+  /** Reconnects automatically. Ends when `signal` is aborted or the runtime is closed. */
   events(signal: AbortSignal): AsyncIterable<RuntimeEvent>;
   close(): void;
 }

@@ -1,16 +1,16 @@
-// What is asked of a built-in provisioner and cannot be had, in words for users. Pure.
+// Validates requests to the built-in provisioners, with error messages for users. Pure.
 import { TroupeError } from '../../../schemas/errors.ts';
 import type { Provision } from '../../../schemas/protocols/volume.ts';
 import { LOCAL_PATH, LOOP } from './storage.ts';
 import { VolumeProblem } from './volumes.ts';
 
-/** Kubernetes' name for the parameter, which every provisioner knows, and the short one. */
+/** The standard CSI name of the parameter, and its short form. */
 const FS_TYPE = ['csi.storage.k8s.io/fstype', 'fsType'];
 const FILE_SYSTEMS = ['ext4', 'xfs'];
 const PARAMETERS: Readonly<Record<string, readonly string[]>> = { [LOCAL_PATH]: [], [LOOP]: FS_TYPE };
 const MANY_NODES = ['ReadOnlyMany', 'ReadWriteMany'];
 
-/** Throws INVALID for what its provisioner does not give. */
+/** Throws INVALID if the provisioner does not support the request. */
 export function checkOrder(order: Provision): void {
   const { provisioner, parameters, volumeMode, accessModes, sizeBytes, mountOptions = [] } = order;
   if (order.from) throw invalid(`dataSource: ${provisioner} provisions only empty volumes`);
@@ -39,7 +39,7 @@ export function checkOrder(order: Provision): void {
     throw invalid('sizeBytes: must be greater than zero');
 }
 
-/** What the class asks for, or ext4. */
+/** The filesystem that the StorageClass requests. Default: ext4. */
 export function fileSystemOf(parameters: Provision['parameters']): string {
   return FS_TYPE.map((name) => parameters[name]).find(Boolean) ?? FILE_SYSTEMS[0]!;
 }
@@ -52,12 +52,12 @@ export function unknownProvisioner(provisioner: string): TroupeError {
   return new TroupeError('UNSERVED', `this node has no provisioner "${provisioner}"`);
 }
 
-/** In kubelet's words. */
+/** Uses kubelet's message. */
 export function unknownDriver(name: string): VolumeProblem {
   return new VolumeProblem(`driver name ${name} not found in the list of registered CSI drivers`);
 }
 
-/** In kubelet's words. */
+/** Uses kubelet's message. */
 export function noOptions(): VolumeProblem {
   return new VolumeProblem('Mount options are not supported for this volume type');
 }

@@ -1,6 +1,6 @@
-// The port to a machine's persistent storage: makes volumes, brings them onto the machine and gives them to pods, in
-// the steps that CSI has for it. Real side: `real.ts`; twin: `memory.ts`; one conformance spec holds for both. It
-// knows nothing of objects and pods; who has what, and in which order things happen, is for `attachments.ts` to know.
+// The port to a node's persistent storage. It provisions, stages and publishes volumes, following the CSI steps. The
+// adapters `real.ts` and `memory.ts` pass the same conformance spec. It does not deal with API objects:
+// `attachments.ts` tracks which pod uses which volume and orders the steps.
 
 import type { RemoveSnapshot, SnapshotAnswer, TakeSnapshot } from '../../../schemas/protocols/snapshot.ts';
 import type {
@@ -13,82 +13,84 @@ import type {
 } from '../../../schemas/protocols/volume.ts';
 import type { References } from './references.ts';
 
-/** Makes directories of the machine's disk. */
+/** The provisioner of directories on the node's disk. */
 export const LOCAL_PATH = 'troupe.dev/local-path';
-/** Makes images with a file system, or none, that hold what was asked for and no more. */
+/** The provisioner of fixed-size image files, with or without a file system. */
 export const LOOP = 'troupe.dev/loop';
 
-/** Both make them on the machine's own disk. */
+/** The topology keys of the built-in provisioners, whose volumes are local to the node. */
 export const ON_THIS_NODE = {
   [LOCAL_PATH]: ['kubernetes.io/hostname'],
   [LOOP]: ['kubernetes.io/hostname'],
 } as const;
 
-/** What a machine has to know of a PersistentVolume. */
+/** The fields of a PersistentVolume that a node needs. */
 export interface MachineVolume {
   readonly name: string;
   readonly source: VolumeSource;
-  /** Pods get the device itself, not the files on it. */
+  /** Pods get the raw block device instead of a file system. */
   readonly isBlock: boolean;
   readonly mountOptions: readonly string[];
   readonly accessModes: readonly string[];
   /** The size to pass to NodeExpandVolume when the volume is mounted; absent if no expansion was deferred. */
   readonly nodeExpansionBytes?: number;
-  /** The pod's own, without a PersistentVolume that could be asked for it. */
+  /** An inline ephemeral volume of a pod, which has no PersistentVolume. */
   readonly isOfPod?: boolean;
 }
 
 /** How one pod uses a volume. */
 export interface VolumeUse {
   readonly isReadOnly: boolean;
-  /** The group that the pod's processes have in common: it may write to all there is. */
+  /** The pod's `fsGroup`, which gets write access to all files. */
   readonly group?: number;
-  /** Only when the volume's root does not have that group yet. */
+  /** `fsGroupChangePolicy: OnRootMismatch`: change the group only if the volume's root does not have it yet. */
   readonly isGroupKept?: boolean;
 }
 
 /**
- * Everything may be repeated: what is done already is done. `path` is one of the `Volumes` port, where containers find
- * the directory or device. Errors: VolumeProblem, in words for users; anything else is the machine's own trouble.
+ * All operations are idempotent. `path` is a path of the `Volumes` port, where containers find the directory or device.
+ * Errors: VolumeProblem, with a message for users. Any other error is a failure of the machine.
  */
 export interface Storage {
-  /** The provisioners that can be asked now, in order. */
+  /** The provisioners that are currently available, in a stable order. */
   readonly provisioners: readonly string[];
-  /** Where the machine is, in the words of its CSI drivers: labels, by which their volumes ask for nodes. */
+  /** The node's topology labels from its CSI drivers, which their volumes use for node affinity. */
   readonly topology: Readonly<Record<string, string>>;
-  /** Which of the node's labels say where a provisioner's volumes can be used; one that is not here: everywhere. */
+  /**
+   * The node labels that constrain each provisioner's volumes. Volumes of other provisioners are accessible everywhere.
+   */
   readonly topologyKeys: Readonly<Record<string, readonly string[]>>;
   /** `max_volumes_per_node` of each CSI driver that reports one. */
   readonly volumeLimits?: Readonly<Record<string, number>>;
-  /** Calls when one of these has changed, until the returned function is called. */
+  /** Calls `changed` when one of the properties above changes. Returns a function that unsubscribes. */
   follow(changed: () => void): () => void;
-  /** Where the Secrets are read that volumes refer to for their drivers; before that there are none. */
+  /** Sets the source of the Secrets that volumes reference for their drivers. Until then, no Secret is found. */
   readSecretsFrom(references: Pick<References, 'get'>): void;
   provision(order: Provision): Promise<ProvisionAnswer>;
-  /** Removes a volume with what it holds. */
+  /** Deletes a volume and its data. */
   unprovision(order: Unprovision): Promise<void>;
   /**
-   * Larger at once, under its pods, unless the kernel does not let its files grow in use. `path`: where one of them may
-   * write to it.
+   * Expands a volume while pods use it, unless the kernel cannot resize its file system online. `path` is a writable
+   * mount of the volume in one of those pods.
    */
   expand(order: Expand, path?: string): Promise<ExpandAnswer>;
-  /** Takes a snapshot, or says how one is. Only CSI drivers have them. */
+  /** Creates a snapshot or returns its status. Only CSI drivers support snapshots. */
   snapshot(order: TakeSnapshot): Promise<SnapshotAnswer>;
   unsnapshot(order: RemoveSnapshot): Promise<void>;
-  /** What the volume's driver calls this machine; undefined when nobody has to attach it. */
+  /** Returns this node's ID in the volume's driver, or undefined if the volume needs no attaching. */
   nameFor(volume: MachineVolume): string | undefined;
-  /** Has the driver take the volume from machines that are lost and cannot give it back. */
+  /** Force-detaches the volume from lost nodes, which cannot release it themselves. */
   takeFrom(lostMachines: readonly string[], volume: MachineVolume): Promise<void>;
-  /** Brings the volume onto the machine, once for all its pods. */
+  /** Prepares the volume on the node, once for all its pods. */
   stage(volume: MachineVolume): Promise<void>;
-  /** Gives a volume that is staged to a pod. */
+  /** Makes a staged volume available to a pod. */
   publish(volume: MachineVolume, path: string, use: VolumeUse): Promise<void>;
   /** False if a container would get a directory on the node's disk at this path instead of a volume. */
   isPublished(path: string): Promise<boolean>;
-  /** How much a volume holds that is published there; undefined when nobody can say, as of a device. */
+  /** Returns the usage of the volume published at `path`, or undefined if it is unknown, as for a block device. */
   usedBytes(volume: MachineVolume, path: string): Promise<number | undefined>;
   unpublish(volume: MachineVolume, path: string): Promise<void>;
-  /** Takes it off the machine; nobody has it any more. Never what it holds. */
+  /** Releases the volume from the node after the last pod. Never deletes its data. */
   unstage(volume: MachineVolume): Promise<void>;
   close(): void;
 }

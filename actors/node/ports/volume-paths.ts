@@ -1,7 +1,7 @@
-// The rules about paths that come from users: of files in a payload, and within a volume. Pure.
+// Validates user-supplied paths: subPaths, and the paths of projected files. Pure.
 import { VolumeProblem } from './volumes.ts';
 
-/** Parts of a relative path in a volume; empty parts and `.` say nothing. Throws when it would lead out. */
+/** Splits a subPath into components, ignoring empty ones and `.`. Throws if it could escape the volume. */
 export function partsOf(subPath: string): string[] {
   const parts = subPath.split('/').filter((part) => part !== '' && part !== '.');
   if (subPath.startsWith('/')) throw new VolumeProblem(`subPath ${JSON.stringify(subPath)} is not relative`);
@@ -11,7 +11,10 @@ export function partsOf(subPath: string): string[] {
   return parts;
 }
 
-/** Throws unless the path may name a file of a payload: relative, plain, and none that the tree itself uses. */
+/**
+ * Throws unless the path is relative and normalized, and does not start with `..`, which is reserved for internal
+ * names.
+ */
 export function checkPayloadPath(path: string): void {
   const parts = path.split('/');
   const bad = parts.some((part) => part === '' || part === '.' || part === '..' || part.includes('\0'));
@@ -22,7 +25,7 @@ export function checkPayloadPath(path: string): void {
   }
 }
 
-/** Names that users see at the top of a tree, in order. */
+/** The sorted top-level names of the paths. */
 export function topNames(paths: Iterable<string>): string[] {
   return [...new Set([...paths].map((path) => path.split('/')[0]!))].sort();
 }

@@ -1,14 +1,14 @@
-// The port to a machine's volumes: directories, trees of files, memory, bind mounts below one directory of the agent's,
-// and what lies at paths of the machine itself. Real side: `real.ts`; twin: `memory.ts`; one conformance spec holds for
-// both. It knows nothing of pods, and never writes outside its directory but for host paths that a pod wants made.
+// The port to a node's pod volumes: directories, atomically updated file trees, tmpfs and bind mounts below one
+// directory of the agent, and host paths. The adapters `real.ts` and `memory.ts` pass the same conformance spec. It
+// does not deal with pods, and writes outside its directory only to create a requested host path.
 
-/** Paths below this folder lie in memory and never reach a disk. */
+/** Paths below this directory are on tmpfs and are never written to disk. */
 export const IN_MEMORY = 'memory';
 
 export interface Owner {
-  /** Permission bits; given as they are, whatever the umask. */
+  /** Permission bits, applied regardless of the umask. */
   readonly mode: number;
-  /** The group that the pod's processes have in common. */
+  /** The pod's `fsGroup`. */
   readonly group?: number;
 }
 
@@ -17,7 +17,7 @@ export interface VolumeFile {
   readonly mode: number;
 }
 
-/** What a volume of files holds: relative paths, with `/` between their parts. */
+/** The files of a volume, by relative path with `/` as the separator. */
 export type Payload = ReadonlyMap<string, VolumeFile>;
 
 export type HostPathType =
@@ -30,52 +30,59 @@ export type HostPathType =
   | 'CharDevice'
   | 'BlockDevice';
 
-/** Why a volume cannot be had, in words for users. Anything else that is thrown is the machine's own trouble. */
+/** A volume setup failure, with a message for users. Any other error is a failure of the machine. */
 export class VolumeProblem extends Error {
   override readonly name = 'VolumeProblem';
 }
 
 /**
- * Volumes of one node. `path` is relative with plain names between slashes; one that would leave the directory is
- * refused with BAD_REQUEST. Everything may be repeated.
+ * The volumes of one node. `path` is relative and consists of plain names. A path that would escape the directory is
+ * rejected with BAD_REQUEST. All operations are idempotent.
  */
 export interface Volumes {
   /** False when the runtime cannot see this node's mounts, which Secrets and tokens need. Default: true. */
   readonly isSeen?: boolean;
-  /** The path as the container runtime has to be told it. */
+  /** Returns the absolute path to pass to the container runtime. */
   absolute(path: string): string;
-  /** The same for what others mount there. A {@link VolumeProblem} when the runtime would not see it. */
+  /**
+   * Like `absolute`, for a path that will be mounted. Throws a {@link VolumeProblem} if the runtime would not see the
+   * mount.
+   */
   mountPoint(path: string): string;
-  /** Makes a directory with its parents; one that exists is left as it is. True when it was made. */
+  /** Creates a directory and its parents, unless it exists. Returns true if it was created. */
   makeDirectory(path: string, owner: Owner): Promise<boolean>;
-  /** The same in memory of its own, which holds at most `sizeBytes`. One that is there is left as it is. */
+  /** Mounts a tmpfs of at most `sizeBytes`, unless one is mounted. Returns true if it was created. */
   mountMemory(path: string, owner: Owner, sizeBytes?: number): Promise<boolean>;
-  /** Replaces the content in place, so that whoever has the file mounted sees it; makes it when it is missing. */
+  /** Creates the file or overwrites it in place, so that containers that mount it see the new content. */
   writeFile(path: string, content: Uint8Array, mode: number): Promise<void>;
   /**
-   * Makes the directory hold these files and no others, all at once: a reader sees the old tree or the new one, also
-   * after a crash in between. Users see links into `..data`, which points at the newest tree. True when it changed.
-   * Mount points are never removed. `mountPoints` lists those that containers will use, relative to the directory.
+   * Atomically replaces the directory's files with the payload: a reader sees the old tree or the new one, even after a
+   * crash. The visible entries are links into `..data`, which points to the newest tree. Returns true if anything
+   * changed. Mount points are never removed. `mountPoints` lists those that containers will use, relative to the
+   * directory.
    */
   publish(path: string, payload: Payload, group?: number, mountPoints?: readonly string[]): Promise<boolean>;
-  /** Creates what the runtime needs to mount `source` at this path. What exists is left as it is. */
+  /** Creates the file or directory that the runtime needs to mount `source` at this path, unless it exists. */
   createMountPoint(path: string, source: string): Promise<void>;
   /**
-   * Pins what is at `subPath` of the directory `source`, a path of the machine, and returns the path at which the
-   * runtime finds it. What is missing is made as a directory like its parent. Links are followed as long as they stay
-   * in `source`; anything else is a {@link VolumeProblem}.
+   * Bind-mounts `subPath` of the host directory `source`, and returns the path to pass to the runtime. Missing
+   * directories are created with their parent's mode and owner. Symbolic links are followed only inside `source`; one
+   * that escapes throws a {@link VolumeProblem}.
    */
   bind(source: string, subPath: string, target: string): Promise<string>;
-  /** Looks at a path of the machine, and makes it where the type says so. Else a {@link VolumeProblem}. */
+  /**
+   * Checks that a host path has the given type, and creates it for the `OrCreate` types. Throws a {@link VolumeProblem}
+   * otherwise.
+   */
   checkHostPath(path: string, type: HostPathType): Promise<void>;
-  /** The last bytes of a file; empty when it is missing. */
+  /** Returns the last bytes of a file, or no bytes if it is missing. */
   readTail(path: string, maxBytes: number): Promise<Uint8Array>;
-  /** A file of the machine, such as `/etc/hosts`; undefined when it is missing. */
+  /** Reads a host file such as `/etc/hosts`. Returns undefined if it is missing. */
   readMachine(path: string): Promise<Uint8Array | undefined>;
-  /** What a directory takes up, in bytes; 0 when it is missing. */
+  /** Returns a directory's disk usage in bytes, or 0 if it is missing. */
   usageBytes(path: string): Promise<number>;
-  /** Names in a directory in order; none when it is missing. */
+  /** Returns the sorted names in a directory, or none if it is missing. */
   list(path: string): Promise<string[]>;
-  /** Unmounts what is mounted at or below the path, then removes it; never what was mounted. */
+  /** Unmounts everything at or below the path and then removes it. The mounted data is never deleted. */
   remove(path: string): Promise<void>;
 }

@@ -1,15 +1,15 @@
-// The DiskUsage port in memory: a disk of a given size, of which others say how much they use.
+// In-memory DiskUsage adapter: a disk of fixed capacity whose usage comes from a callback.
 import type { DiskUsage } from '../../ports/machine.ts';
 
 export interface MemoryDiskOptions {
-  /** Where it is mounted. Default: `/`. */
+  /** Default: `/`. */
   readonly mountpoint?: string;
   readonly capacityBytes: number;
-  /** Asked each time. */
+  /** Called for every measurement. */
   readonly usedBytes: () => Promise<number> | number;
 }
 
-/** A disk that holds every path at and below its mountpoint, and no other. */
+/** Creates a disk that contains the paths at or below its mountpoint. Other paths fail with ENOENT. */
 export function memoryDisk({ mountpoint = '/', capacityBytes, usedBytes }: MemoryDiskOptions): DiskUsage {
   return {
     async space(path) {

@@ -1,4 +1,4 @@
-// The DiskUsage port on this machine: asks the kernel how full a file system is. Reads only.
+// The real DiskUsage adapter: reads the capacity and free space of a file system with statfs(2).
 import { statfs } from 'node:fs/promises';
 import type { DiskUsage } from '../../ports/machine.ts';
 

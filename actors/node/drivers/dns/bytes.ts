@@ -1,5 +1,5 @@
-// The bytes of DNS messages, as far as they have to be touched without knowing every kind of record: where records
-// begin and end, how long they may be remembered, what fits. Throws on what is no message. Pure.
+// Operations on the DNS wire format that work for any record type: finding record boundaries, reading and reducing
+// TTLs, and truncating. The functions are pure and throw on a malformed message.
 
 export const HEADER_BYTES = 12;
 export const FLAG = {
@@ -17,12 +17,12 @@ const COUNTS_AT = 4;
 
 export type Section = 0 | 1 | 2;
 
-/** A record in a message; `section`: answers, authorities, additionals. */
+/** The offsets of one record in a message. `section` is 0 for answers, 1 for authorities and 2 for additionals. */
 export interface Place {
   readonly section: Section;
   readonly type: number;
   readonly start: number;
-  /** Where its name ends. */
+  /** The offset after the record's name. */
   readonly nameEnd: number;
   readonly ttlAt: number;
   readonly dataAt: number;
@@ -31,10 +31,10 @@ export interface Place {
 
 export const viewOf = (bytes: Uint8Array) => new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 
-/** True for an answer of which there is more by TCP. */
+/** Whether the TC flag is set, which means that the client must use TCP to get the full response. */
 export const isTruncated = (message: Uint8Array) => (viewOf(message).getUint16(2) & FLAG.truncated) !== 0;
 
-/** The place behind a name. */
+/** Returns the offset after the name that begins at `start`. */
 export function nameEnd(bytes: Uint8Array, start: number): number {
   for (let at = start; at < bytes.length; ) {
     const length = bytes[at]!;
@@ -46,7 +46,7 @@ export function nameEnd(bytes: Uint8Array, start: number): number {
   throw new Error('truncated DNS name');
 }
 
-/** The place behind the only question. */
+/** Returns the offset after the question section. Throws unless the message has exactly one question. */
 export function questionEnd(bytes: Uint8Array): number {
   if (viewOf(bytes).getUint16(COUNTS_AT) !== 1) throw new Error('expected exactly one DNS question');
   const end = nameEnd(bytes, HEADER_BYTES) + 4;
@@ -69,7 +69,10 @@ export function* placesOf(bytes: Uint8Array): Generator<Place> {
   }
 }
 
-/** Puts the question before records that were written without one; a name that is the question's points to it. */
+/**
+ * Inserts the question into a message that was encoded without one. Record names that equal the query name become
+ * compression pointers to it.
+ */
 export function withQuestion(records: Uint8Array, question: Uint8Array): Uint8Array {
   const out = new Uint8Array(records.length + question.length);
   out.set(records.subarray(0, HEADER_BYTES));
@@ -90,8 +93,8 @@ export function withQuestion(records: Uint8Array, question: Uint8Array): Uint8Ar
 }
 
 /**
- * The message without its OPT record and with as many records as fit into `most` bytes; truncated when answers or
- * authorities are missing. A copy.
+ * Returns a copy of the message without its OPT record and with as many records as fit in `maxBytes`. Sets the TC flag
+ * if an answer or authority record is dropped.
  */
 export function fitted(message: Uint8Array, most: number): Uint8Array {
   const counts = [0, 0, 0];
@@ -115,7 +118,10 @@ export function fitted(message: Uint8Array, most: number): Uint8Array {
   return out;
 }
 
-/** Seconds for which it may be remembered: of answers their shortest, of a denial what its SOA says; else undefined. */
+/**
+ * Returns how long a response may be cached: the lowest TTL of its records, for a negative response capped by the SOA
+ * minimum. Returns undefined if it must not be cached.
+ */
 export function lifetimeOf(message: Uint8Array): { seconds: number; isDenial: boolean } | undefined {
   const view = viewOf(message);
   const places = [...placesOf(message)].filter(({ type }) => type !== OPT);
@@ -129,7 +135,7 @@ export function lifetimeOf(message: Uint8Array): { seconds: number; isDenial: bo
   return { seconds: Math.min(minimum, ...places.map(ttl)), isDenial: true };
 }
 
-/** Takes the time that has passed off every record, in place. */
+/** Subtracts the elapsed seconds from the TTL of every record, in place. */
 export function age(message: Uint8Array, seconds: number): void {
   const view = viewOf(message);
   for (const { type, ttlAt } of placesOf(message)) {

@@ -1,26 +1,26 @@
-// Every bound of the name server, in one place: name, unit, default and why.
+// The limits of the cluster DNS server, with their units, defaults and reasons.
 
 export const DNS_LIMITS = {
   port: 53,
-  /** One question to one server; resolvers in pods wait 5 s for all of it. */
+  /** Timeout for one upstream server. Resolvers in pods wait 5 s in total. */
   serverMs: 1_500,
-  /** All servers together. */
+  /** Timeout for all upstream servers together. */
   forwardMs: 4_500,
-  /** Questions under way to other servers; one more is SERVFAIL. */
+  /** Maximum upstream requests in flight. Further queries get SERVFAIL. */
   forwards: 1_024,
-  /** Answers kept, and their bytes together. */
+  /** Maximum number and total size of cached responses, and maximum TTLs of positive and negative ones. */
   cache: { entries: 10_000, bytes: 16 * 1024 * 1024, longestSeconds: 3_600, longestDenialSeconds: 1_800 },
-  /** Datagrams being answered; one more is dropped, and asked again by who waits. */
+  /** Maximum UDP queries in flight. Further datagrams are dropped, and the client retries. */
   datagrams: 2_048,
-  /** Connections open at a time; one more is closed. */
+  /** Maximum open TCP connections. Further connections are closed. */
   connections: 256,
-  /** Questions under way on one connection; then nothing more is read from it. */
+  /** Maximum queries in flight on one TCP connection. At the limit the server stops reading from it. */
   questionsEach: 32,
-  /** A connection on which nothing happens ends. */
+  /** An idle TCP connection is closed after this time. */
   idleMs: 10_000,
-  /** Bytes that a connection may have waiting to be read by its other side. */
+  /** Maximum response bytes buffered for a TCP client that does not read them. */
   unreadBytes: 256 * 1024,
-  /** A server that cannot listen tries again after so long, doubled up to the second. */
+  /** Initial delay before retrying a failed listen. It doubles up to the maximum below. */
   listenFirstMs: 500,
   listenMostMs: 30_000,
 } as const;

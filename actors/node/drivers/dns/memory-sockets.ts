@@ -1,9 +1,9 @@
-// The twin of the sockets for names: servers and questions on a network in memory. Datagrams are as long as they are.
+// In-memory adapter for the DNS sockets port. It does not limit the size of datagrams.
 import type { Clock } from '../../../../messaging/ports.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Answering, Exchange, NameListener, NameSockets, Place } from '../../ports/dns-sockets.ts';
 
-/** What the sockets of one network share. */
+/** One instance is one network, shared by its servers and clients. */
 export class MemoryNameSockets implements NameSockets {
   private readonly clock: Clock;
   private readonly listening = new Map<string, Answering>();

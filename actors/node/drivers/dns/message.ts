@@ -1,12 +1,12 @@
-// Questions and answers as bytes, with EDNS(0): the only file that knows dns-packet. What is no question is refused or
-// dropped here. Pure.
+// Decodes DNS queries and encodes responses, with EDNS(0). Malformed queries are rejected or dropped here. Pure, and
+// the only file that uses dns-packet.
 
 import { decode, encode, type Packet, type Answer as PacketRecord } from 'dns-packet';
 import type { Way } from '../../ports/dns-sockets.ts';
 import { FLAG, fitted, HEADER_BYTES, OPT, questionEnd, viewOf, withQuestion } from './bytes.ts';
 import { type Answer, type Question, RCODE, type Record, TTL_SECONDS } from './records.ts';
 
-/** What fits into a datagram without EDNS, what we take with it, and what fits behind TCP's two bytes of length. */
+/** Maximum message sizes: over UDP without EDNS, over UDP with EDNS, and over TCP with its two-byte length prefix. */
 export const PLAIN_BYTES = 512;
 export const EDNS_BYTES = 1_232;
 export const MOST_BYTES = 65_535;
@@ -19,14 +19,14 @@ const ALIASED: ReadonlySet<string> = new Set(['A', 'AAAA', 'CNAME', 'SRV', 'TXT'
 
 export interface Query {
   readonly id: number;
-  /** As it came. */
+  /** The header flags as received. */
   readonly flags: number;
   readonly rawQuestion: Uint8Array;
   readonly question: Question;
   readonly edns: { readonly bytes: number; readonly isDnssec: boolean } | undefined;
 }
 
-/** A question, or the answer to what is none; undefined for what is not answered at all. */
+/** A valid query, an error response for an invalid one, or undefined for a message that is dropped. */
 export type Read = { readonly query: Query } | { readonly refusal: Uint8Array } | undefined;
 
 export function readQuery(bytes: Uint8Array): Read {
@@ -60,7 +60,7 @@ export function readQuery(bytes: Uint8Array): Read {
   return isInternet ? { query } : { refusal: writeAnswer(query, { rcode: RCODE.REFUSED }, 'udp') };
 }
 
-/** An answer made here, in as many bytes as who asked can take. */
+/** Encodes a locally produced answer within the client's size limit. */
 export function writeAnswer(query: Query, answer: Answer, way: Way): Uint8Array {
   const { answers = [], authorities = [], additionals = [] } = answer;
   const records = (list: typeof answers) => list.map((one) => ({ ...one, ttl: TTL_SECONDS }) as PacketRecord);
@@ -76,7 +76,10 @@ export function writeAnswer(query: Query, answer: Answer, way: Way): Uint8Array 
   return finished(query, message, way, answer.rcode >> 4);
 }
 
-/** A whole message for who asked: its id, its bits, its sizes. */
+/**
+ * Adapts a response to the client's query: sets its ID, flags and EDNS record, and truncates it to the client's size
+ * limit.
+ */
 export function finished(query: Query, message: Uint8Array, way: Way, upperCode = 0): Uint8Array {
   const { id, flags, rawQuestion, edns } = query;
   const size = way === 'tcp' ? MOST_BYTES : (edns?.bytes ?? PLAIN_BYTES);
@@ -85,7 +88,7 @@ export function finished(query: Query, message: Uint8Array, way: Way, upperCode 
   view.setUint16(0, id);
   const kept = FLAG.desired | FLAG.checkingOff;
   view.setUint16(2, (view.getUint16(2) & ~kept) | (flags & kept) | FLAG.available);
-  // Some ask in letters of mixed size and want them back.
+  // Some clients randomize the case of the name and expect it back unchanged.
   body.set(rawQuestion, HEADER_BYTES);
   if (!edns) return body;
   view.setUint16(10, view.getUint16(10) + 1);
@@ -95,7 +98,7 @@ export function finished(query: Query, message: Uint8Array, way: Way, upperCode 
   return out;
 }
 
-/** The same question for another server. */
+/** Encodes the query for an upstream server, with a new ID. */
 export function asked(query: Query, id: number): Uint8Array {
   const { rawQuestion, flags, edns } = query;
   const out = new Uint8Array(HEADER_BYTES + rawQuestion.length + OPT_BYTES);
@@ -109,7 +112,7 @@ export function asked(query: Query, id: number): Uint8Array {
   return out;
 }
 
-/** The question for another name, as when an alias leads there. */
+/** Returns the same query for another name, such as a CNAME target. */
 export function redirected(query: Query, name: string): Query {
   const { type } = query.question;
   const message = encode({ type: 'query', questions: [{ name, type: 'A' }] });
@@ -118,7 +121,7 @@ export function redirected(query: Query, name: string): Query {
   return { ...query, rawQuestion, question: { name, type } };
 }
 
-/** What another server says of a name, as far as an alias leads to it. */
+/** Extracts the records of an upstream response that can follow a CNAME. */
 export function answersIn(message: Uint8Array): Record[] {
   const { answers = [] } = decode(Buffer.from(message));
   return answers.flatMap((one) =>

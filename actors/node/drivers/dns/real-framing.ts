@@ -1,4 +1,4 @@
-// DNS over TCP: two bytes of length before each message. Pure.
+// Framing for DNS over TCP, where each message has a two-byte length prefix. Pure.
 
 const LENGTH_BYTES = 2;
 
@@ -10,7 +10,7 @@ export function framed(message: Uint8Array): Uint8Array {
   return out;
 }
 
-/** Cuts what arrives into messages; it keeps at most one that is not whole. */
+/** Splits a byte stream into messages. Buffers at most one incomplete message. */
 export class Unframed {
   private rest = new Uint8Array(0);
 

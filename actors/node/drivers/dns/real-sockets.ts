@@ -1,4 +1,4 @@
-// Sockets for names on this machine: UDP and TCP side by side on one port, and questions from ports of their own.
+// The real DNS sockets: listens on UDP and TCP on the same port, and sends each upstream query from a new socket.
 import { createSocket } from 'node:dgram';
 import { createConnection, isIPv6 } from 'node:net';
 import type { Clock } from '../../../../messaging/ports.ts';
@@ -32,7 +32,7 @@ export class RealNameSockets implements NameSockets {
       onEnd(why);
     };
     try {
-      // TCP first: where the port is left to the machine, UDP takes the same.
+      // Bind TCP first, so that UDP can use the same port when the kernel picks it.
       const tcp = await listenTcp({ place, answer, limits, onEnd: ended });
       ends.push(tcp.close);
       const at = { address: place.address, port: tcp.port };
@@ -53,7 +53,7 @@ export class RealNameSockets implements NameSockets {
     const socket = createSocket(isIPv6(server.address) ? 'udp6' : 'udp4');
     return this.inTime(server, timeoutMs, (resolve, reject) => {
       socket.on('error', reject);
-      // Connected, it hears nobody else.
+      // A connected UDP socket receives datagrams only from this server.
       socket.connect(server.port, server.address, () => socket.send(bytes));
       socket.on('message', (message) => {
         if (isAnswer(message)) resolve(message);

@@ -1,5 +1,5 @@
-// Takes questions by TCP, several on one connection and answered as they are ready. Connections are bounded in number,
-// in what they ask at once, in what they leave unread and in how long nothing happens on them.
+// Serves DNS over TCP. Queries can be pipelined, and responses are sent as they complete. Limits apply to the number of
+// connections and to each connection's queries in flight, unread bytes and idle time.
 import { createServer, type Socket } from 'node:net';
 import { framed, Unframed } from './real-framing.ts';
 import type { ListenOptions } from './real-udp.ts';
@@ -53,7 +53,7 @@ function serve(socket: Socket, { answer, limits }: ListenOptions): void {
     if (!socket.destroyed) go();
   };
   socket.setTimeout(limits.idleMs, () => socket.destroy());
-  // A connection that breaks ends; its other side knows.
+  // Close a broken connection silently. The client sees the failure.
   socket.on('error', () => socket.destroy());
   socket.on('data', (chunk) => {
     waiting.push(...unframed.take(chunk));

@@ -1,4 +1,4 @@
-// Takes questions by UDP. What comes while too many are being answered is dropped: who asks asks again.
+// Serves DNS over UDP. Drops datagrams while too many queries are in flight; the client retries.
 import { createSocket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
 import type { Answering, Place } from '../../ports/dns-sockets.ts';
@@ -11,7 +11,7 @@ export interface ListenOptions {
   readonly onEnd: (why: string) => void;
 }
 
-/** Resolves to the way to end it; rejects when it cannot listen. */
+/** Resolves to a function that closes the socket. Rejects if it cannot bind. */
 export async function listenUdp({
   place,
   answer,
@@ -27,7 +27,7 @@ export async function listenUdp({
     underWay += 1;
     void answer(bytes, 'udp').then((message) => {
       underWay -= 1;
-      // A datagram that cannot be sent is one that is lost.
+      // A send error is treated as packet loss.
       if (message && isOpen) socket.send(message, port, address, () => {});
     });
   });
@@ -49,7 +49,10 @@ export async function listenUdp({
     });
 }
 
-/** Only addresses come here. Node would look each up, which is a third of what an answer costs. */
+/**
+ * Skips name resolution, since all destinations are IP addresses. Node's default lookup takes a third of the time of a
+ * response.
+ */
 function asItIs(
   address: string,
   family: unknown,

@@ -1,12 +1,12 @@
-// What the parts of the name server say to each other: questions, records, answers. No bytes.
+// The decoded DNS types that the parts of the server share: questions, records and answers.
 
-/** How long a name of the cluster may be remembered, and that there is none: as CoreDNS has it. */
+/** The TTL of positive and negative answers for cluster names, the same as in CoreDNS. */
 export const TTL_SECONDS = 5;
 
 export interface Question {
-  /** As it was asked, without the last dot. */
+  /** The name in its original case, without the trailing dot. */
   readonly name: string;
-  /** `A`, `SRV`… as dns-packet calls them. */
+  /** The record type as dns-packet names it, such as `A` or `SRV`. */
   readonly type: string;
 }
 
@@ -38,7 +38,7 @@ export interface Authority {
   readonly minimum: number;
 }
 
-/** Response codes by their numbers. */
+/** DNS response codes. */
 export const RCODE = {
   NOERROR: 0,
   FORMERR: 1,
@@ -51,12 +51,12 @@ export const RCODE = {
 
 export interface Answer {
   readonly rcode: number;
-  /** Said by who knows it, not passed on. */
+  /** The answer comes from the cluster zone and not from upstream. Sets the AA flag. */
   readonly isOurs?: boolean;
-  /** There is more, for who asks by TCP. */
+  /** The full answer needs TCP. Sets the TC flag. */
   readonly isCut?: boolean;
   readonly answers?: readonly Record[];
   readonly authorities?: readonly Record[];
-  /** Of use to who asked; the first to be left out when there is no room. */
+  /** Optional records, which are dropped first when the response is too large. */
   readonly additionals?: readonly Record[];
 }

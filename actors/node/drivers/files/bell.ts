@@ -1,4 +1,4 @@
-// Something may have happened: rings are not counted, and one that comes while nobody listens is kept.
+// A coalescing wake-up signal. Several notifications count as one, and a notification is kept until the consumer waits.
 
 export class Bell {
   private readonly signal: AbortSignal;
@@ -14,7 +14,7 @@ export class Bell {
     this.wake?.();
   }
 
-  /** Yields at once, and then after each ring that came since, until the signal ends it. */
+  /** Yields immediately, and then once after each batch of notifications, until the abort signal fires. */
   async *rings(): AsyncGenerator<void> {
     const end = () => this.ring();
     this.signal.addEventListener('abort', end);

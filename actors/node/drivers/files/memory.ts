@@ -1,4 +1,4 @@
-// The Files port in memory: for simulation and embedded clusters. As strict about paths as the real one.
+// In-memory Files adapter for the simulation and embedded clusters. Validates paths like the real adapter.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { Files } from '../../ports/machine.ts';
 import { Bell } from './bell.ts';
@@ -79,7 +79,7 @@ export class MemoryFiles implements Files {
     const before = this.contents.get(path) ?? new Uint8Array(0);
     const size = before.length + added.length;
     const room = new Uint8Array(before.buffer);
-    // Room is doubled, so that a file that grows by lines is not copied for each of them.
+    // Double the capacity, so that appending a line does not copy the whole file.
     const fits = before.byteOffset === 0 && size <= room.length;
     const whole = fits ? room : new Uint8Array(Math.max(size, 2 * before.length));
     if (!fits) whole.set(before);

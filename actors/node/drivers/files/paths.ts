@@ -1,4 +1,5 @@
-// Which paths the Files port takes: relative, with plain names between slashes, so that none leads out of the root.
+// Validates paths for the Files port. A path must be relative and consist of plain names, so that it cannot escape the
+// root.
 import { TroupeError } from '../../../../schemas/errors.ts';
 
 const PATH = /^[\w-][\w.-]*(?:\/[\w-][\w.-]*)*$/;

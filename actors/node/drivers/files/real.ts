@@ -1,5 +1,6 @@
-// The Files port on a directory of the machine. Files 0600, directories 0700, whatever the umask; a new content is
-// written beside the old one and renamed over it. Paths never leave the root, not even through symbolic links.
+// The real Files adapter, rooted in a directory. Files get mode 0600 and directories 0700, regardless of the umask. A
+// write goes to a temporary file that is then renamed over the target. Paths cannot escape the root, even through
+// symbolic links.
 import { constants, watch } from 'node:fs';
 import { chmod, lstat, mkdir, open, readdir, realpath, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
@@ -10,12 +11,12 @@ import { checkPath } from './paths.ts';
 
 const FILE_MODE = 0o600;
 const DIRECTORY_MODE = 0o700;
-/** Begins the name of what is being written; no path of the port has it. */
+/** The prefix of temporary files. No valid path starts with it. */
 const DRAFT = '~';
-/** Counted for all of this process: two may write to one directory. */
+/** A process-wide counter, because two adapters can write to the same directory. */
 let drafts = 0;
 
-/** Opens the directory, making it when it is missing; its parents must exist. */
+/** Opens the root directory and creates it if it is missing. */
 export async function openFiles(root: string): Promise<Files> {
   await mkdir(root, { recursive: true, mode: DIRECTORY_MODE });
   await chmod(root, DIRECTORY_MODE);
@@ -23,7 +24,7 @@ export async function openFiles(root: string): Promise<Files> {
   return new RealFiles(await realpath(root));
 }
 
-/** What others were writing when they were killed. */
+/** Removes temporary files that killed processes left behind. */
 async function removeDrafts(root: string): Promise<void> {
   const own = `${DRAFT}${process.pid}-`;
   for (const path of await readdir(root, { recursive: true })) {
@@ -73,7 +74,7 @@ class RealFiles implements Files {
     drafts += 1;
     const draft = join(dirname(target), `${DRAFT}${process.pid}-${drafts}`);
     try {
-      // One that had this process id before may have left it.
+      // An earlier process with the same PID may have left this file behind.
       await rm(draft, { force: true });
       const file = await open(draft, 'wx', FILE_MODE);
       try {
@@ -131,7 +132,7 @@ class RealFiles implements Files {
     const target = this.absolute(path);
     const name = path.split('/').at(-1);
     const bell = new Bell(signal);
-    // The directory is watched, since a file that is renamed away takes its watch along.
+    // Watch the directory, because a watch on a file follows the file when it is renamed.
     const watcher = watch(dirname(target), (_event, changed) => {
       if (changed === null || changed === name) bell.ring();
     });
@@ -154,7 +155,7 @@ class RealFiles implements Files {
     }
   }
 
-  /** A symbolic link on the way could lead anywhere. */
+  /** Rejects a path with a symbolic link among its parents, since the link could point outside the root. */
   private async checkParents(path: string): Promise<void> {
     const parent = dirname(this.absolute(path));
     const real = await realpath(parent).catch(whenMissing(parent));

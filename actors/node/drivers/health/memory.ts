@@ -1,4 +1,4 @@
-// The twin of the ports at which a machine is asked about its pods.
+// In-memory adapter for the health check node ports of Services.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { HealthAnswer, HealthDoors } from '../../ports/health-check.ts';
 
@@ -16,7 +16,7 @@ export class MemoryHealthDoors implements HealthDoors {
     };
   }
 
-  /** Undefined: nobody takes the connection. */
+  /** Sends a health check. Returns undefined if no server listens on the port. */
   async ask(port: number): Promise<HealthAnswer | undefined> {
     return this.doors.get(port)?.();
   }

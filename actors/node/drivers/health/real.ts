@@ -1,5 +1,5 @@
-// The real side: a small HTTP server for each port. A load balancer that keeps its connection, or never ends its
-// request, takes nothing from the others.
+// The real health check servers: one small HTTP server per port. A load balancer that holds its connection open or
+// never completes its request does not block other clients.
 import { createServer } from 'node:http';
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { HealthDoors } from '../../ports/health-check.ts';
@@ -24,7 +24,7 @@ export const realHealthDoors: HealthDoors = {
       const why = cause.code === 'EADDRINUSE' ? 'address already in use' : cause.message;
       throw new TroupeError('SETUP', `cannot listen on port ${port}: ${why}`, { cause });
     });
-    // What goes wrong with one connection ends that one.
+    // A connection error must not stop the server.
     server.on('error', () => {});
     return {
       close: () =>

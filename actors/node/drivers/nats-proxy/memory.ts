@@ -1,12 +1,12 @@
-// The twin of PodRequests: pods are functions. What is asked of one by NATS has the method `NATS`, and its subject is
-// the path.
+// In-memory PodRequests adapter, in which a function plays the pods. A NATS request reaches it with the method `NATS`
+// and the subject as its path.
 import type { Clock } from '../../../../messaging/ports.ts';
 import { late, tooLarge, unreachable } from '../../ports/pod-request-errors.ts';
 import type { PodAnswer, PodRequest, PodRequests } from '../../ports/pod-requests.ts';
 
 type Scripted = (PodAnswer & { readonly takesMs?: number }) | undefined;
 
-/** What a pod answers, after `takesMs`; undefined: nobody takes the connection. */
+/** Returns a pod's response, which is sent after `takesMs`. Undefined refuses the connection. */
 export type PodScript = (asked: PodRequest) => Scripted | Promise<Scripted>;
 
 export function memoryRequests(clock: Clock, script: PodScript): PodRequests {

@@ -1,4 +1,5 @@
-// Asks a pod that is a NATS server, by a connection of its own for each message, closed when it is answered.
+// Sends a request to a pod that runs a NATS server. Each request opens its own connection and closes it after the
+// reply.
 
 import { asTroupeError } from '../../../../messaging/envelope.ts';
 import { connectNats } from '../../../../messaging/nats/index.ts';

@@ -1,4 +1,4 @@
-// The real side of PodRequests: a connection of its own for each request, closed when it is answered, as with probes.
+// The real PodRequests adapter. As with probes, each request opens its own connection and closes it after the response.
 import { type IncomingMessage, request } from 'node:http';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { late, tooLarge, unreachable } from '../../ports/pod-request-errors.ts';

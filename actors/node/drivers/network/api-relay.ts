@@ -21,7 +21,7 @@ const KEEP_ALIVE_MS = 30_000;
 export class RealApiRelay implements ApiRelay {
   private readonly world: World;
   private readonly subject: string;
-  /** With their source addresses. */
+  /** Open connections and their source addresses. */
   private readonly sockets = new Map<Socket, string>();
   private listening: { podCIDR: string; server: Server; target: Target } | undefined;
 

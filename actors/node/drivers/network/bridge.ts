@@ -1,12 +1,12 @@
-// Makes a node's bridge as soon as its range is known, rather than with its first pod: its route then tells
-// other clusters on this machine that the range is taken. The bridge plugin finds it made. What takes it away
-// is cni.ts.
+// Creates a node's bridge as soon as its pod CIDR is known, instead of with the first pod. The bridge's route shows
+// other clusters on this machine that the CIDR is in use. The CNI bridge plugin reuses the bridge, and cni.ts removes
+// it.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { gatewayOf } from './gateway.ts';
 import type { Run } from './real-routes.ts';
 
-/** Safe to repeat, also while the plugin makes it for a pod that is started again. Errors: `SETUP`. */
+/** Idempotent, and safe while the CNI plugin creates the same bridge for a restarted pod. Errors: `SETUP`. */
 export async function makeBridge(
   { bridge, podCIDR }: { bridge: string; podCIDR: string },
   run: Run = runProgram,
@@ -24,11 +24,11 @@ export async function makeBridge(
   }
   const gateway = gatewayOf(podCIDR);
   await ip('address', 'replace', gateway, 'dev', bridge);
-  // A range that the node had before is another's by now, and no pod of that one would be reached.
+  // Remove addresses of a former pod CIDR. It may belong to another node now, whose pods would be unreachable.
   for (const former of addressesIn(await ip('-j', '-4', 'address', 'show', 'dev', bridge))) {
     if (former !== gateway) await ip('address', 'delete', former, 'dev', bridge);
   }
-  // One that was not set changes with the pods that come and go, and the others would go on asking at the old one.
+  // Pin the MAC address. Otherwise it changes as pods attach and detach, and the remaining pods keep stale ARP entries.
   const [link] = JSON.parse(await ip('-j', 'link', 'show', 'dev', bridge)) as { address: string }[];
   await ip('link', 'set', 'dev', bridge, ...(link ? ['address', link.address] : []), 'up');
 }

@@ -1,6 +1,6 @@
-// The pod network of one node as CNI plugins make it: writes the configuration for the node's pod CIDR, and at the end
-// takes away what the plugins leave: the bridge, addresses, port rules and the kernel's switch for forwarding. It makes
-// no address itself and knows nothing of other nodes.
+// The CNI setup of one node. Writes the plugin configuration for the node's pod CIDR, and on teardown removes what the
+// plugins leave behind: the bridge, IP allocations, host port rules and the IP forwarding setting. It does not allocate
+// addresses or route to other nodes.
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, rm, rmdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
@@ -9,14 +9,14 @@ import { runProgram } from '../runtime/programs.ts';
 import { giveForwarding, takeForwarding } from './forwarding.ts';
 import { removePortRules } from './port-rules.ts';
 
-/** An interface's name has at most 15 bytes. */
+/** The maximum length of a network interface name. */
 const INTERFACE_NAME_BYTES = 15;
 const CONFLIST = '10-troupe.conflist';
-/** Where libcni remembers what it did, whatever it is told. */
+/** libcni always caches its results here, regardless of configuration. */
 const CNI_CACHE = '/var/lib/cni';
 
 export interface CniOptions {
-  /** The node's private directory for CNI; configuration and addresses lie below it. */
+  /** The node's private CNI directory, which holds the configuration and the IP allocations. */
   readonly directory: string;
   /** Such as `10.244.1.0/24`. */
   readonly podCIDR: string;
@@ -26,7 +26,7 @@ export interface CniOptions {
   readonly mtu?: number;
 }
 
-/** A bridge's name that is unique for a node's directory. */
+/** Derives a unique bridge name from a node's directory. */
 export function bridgeName(directory: string): string {
   return `troupe${createHash('sha256').update(path.resolve(directory)).digest('hex').slice(0, 9)}`;
 }
@@ -36,7 +36,7 @@ export function cniConfDir(directory: string): string {
   return path.join(directory, 'net.d');
 }
 
-/** Where host-local keeps a file for each address that a pod of the network has. */
+/** The directory where the host-local plugin keeps one file per allocated pod IP. */
 export function ipamDir(directory: string, network: string): string {
   return path.join(ipamPlace(directory), network);
 }
@@ -44,8 +44,8 @@ export function ipamDir(directory: string, network: string): string {
 const ipamPlace = (directory: string) => path.join(directory, 'ipam');
 
 /**
- * Writes the configuration and turns forwarding on; returns the directory of the configuration. Safe to repeat.
- * Fails with `SETUP` when the bridge's name cannot be one.
+ * Writes the configuration, enables IP forwarding and returns the configuration directory. Idempotent. Fails with
+ * `SETUP` if the bridge name is invalid.
  */
 export async function writeCni(options: CniOptions): Promise<string> {
   checkBridge(options.bridge);
@@ -58,8 +58,7 @@ export async function writeCni(options: CniOptions): Promise<string> {
 }
 
 /**
- * Takes away what {@link writeCni} and the plugins made. Pods must be gone before: what is still connected is cut off.
- * Idempotent.
+ * Removes what {@link writeCni} and the plugins created. Remove the pods first, or they lose their network. Idempotent.
  */
 export async function removeCni(options: Pick<CniOptions, 'directory' | 'bridge'>): Promise<void> {
   checkBridge(options.bridge);
@@ -70,7 +69,10 @@ export async function removeCni(options: Pick<CniOptions, 'directory' | 'bridge'
   await giveForwarding(options.bridge);
 }
 
-/** The network bears the bridge's name, so that its rules and cached results can be told from others'. */
+/**
+ * The network is named after the bridge, so that its rules and cached results can be distinguished from those of other
+ * networks.
+ */
 function conflist({ directory, podCIDR, bridge, mtu }: CniOptions): unknown {
   return {
     cniVersion: '0.4.0',
@@ -108,20 +110,20 @@ async function hasLink(name: string): Promise<boolean> {
   return (await runProgram('ip', ['link', 'show', 'dev', name])).exitCode === 0;
 }
 
-/** What libcni remembers of a network. Idempotent. */
+/** Removes libcni's cached results for a network. Idempotent. */
 export async function removeCniCache(network: string): Promise<void> {
   for (const folder of ['results', 'cache/results']) {
     const results = path.join(CNI_CACHE, folder);
     const names = await readdir(results).catch(() => []);
     for (const name of names) {
       if (!name.startsWith(`${network}-`)) continue;
-      // `<network>-<sandbox>-eth0`; the same sandbox's loopback has a result of its own.
+      // The name is `<network>-<sandbox>-eth0`. The sandbox's loopback interface has a separate result.
       const sandbox = name.slice(network.length + 1, name.lastIndexOf('-'));
       await rm(path.join(results, name));
       await rm(path.join(results, `cni-loopback-${sandbox}-lo`), { force: true });
     }
   }
-  // Only what is empty goes, from the inside to the outside.
+  // Remove the directories that are now empty, innermost first.
   for (const folder of ['results', 'cache/results', 'cache', '']) {
     await rmdir(path.join(CNI_CACHE, folder)).catch(() => {});
   }

@@ -1,8 +1,8 @@
-// Which routes of others the kernel takes instead of ours: those to a part of a range, and those to all of it with a
-// better metric. Pure.
+// Finds routes of other programs that take precedence over Troupe's: routes to a subnet of one of its CIDRs, or to the
+// same CIDR with a lower metric. Pure.
 import { contains } from '../../../../schemas/ipv4-range.ts';
 
-/** As `ip -j route` has it; one without a metric has 0. */
+/** A route as `ip -j route` prints it. A missing metric means 0. */
 export interface KernelRoute {
   readonly type?: string;
   readonly dst: string;
@@ -14,7 +14,10 @@ export interface KernelRoute {
   readonly metric?: number;
 }
 
-/** Those of `routes` that lead packets to one of our ranges elsewhere, as `ip route` shows them; `metric` is ours. */
+/**
+ * Returns the routes that override Troupe's routes to `ranges`, formatted like `ip route`. `metric` is the metric of
+ * Troupe's routes.
+ */
 export function foreignRoutes(
   routes: readonly KernelRoute[],
   ranges: readonly string[],
@@ -24,7 +27,7 @@ export function foreignRoutes(
     ranges.some(
       (range) => contains(range, route.dst) && (route.dst !== range || (route.metric ?? 0) < metric),
     );
-  // Another node of this machine has the same ways as we.
+  // Another node on this machine installs the same routes, which is no conflict.
   const isOurWay = ({ dst, gateway }: KernelRoute) =>
     routes.some((own) => own.metric === metric && own.dst === dst && own.gateway === gateway);
   return routes.filter((route) => isFirst(route) && !isOurWay(route)).map(routeText);

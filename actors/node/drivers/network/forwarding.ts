@@ -1,11 +1,11 @@
-// The kernel's switch for forwarding IPv4, which pods need and the bridge plugin turns on without a word. The first
-// node of a machine notes how it stood and the last one puts it back.
+// Manages the `net.ipv4.ip_forward` sysctl, which pods need and the bridge plugin enables silently. The first node on a
+// machine saves the original value, and the last one restores it.
 import { mkdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 
 export interface ForwardingPlaces {
   readonly switchFile: string;
-  /** Shared by all nodes of the machine and gone at the next boot, as the switch's value is. */
+  /** The state directory. All nodes on the machine share it, and a reboot resets it along with the sysctl. */
   readonly memory: string;
 }
 
@@ -14,7 +14,7 @@ const MACHINE: ForwardingPlaces = {
   memory: '/run/troupe/forwarding',
 };
 
-/** Turns forwarding on for `user`, a name unique on this machine. Safe to repeat. */
+/** Enables forwarding on behalf of `user`, a name that is unique on this machine. Idempotent. */
 export async function takeForwarding(user: string, places = MACHINE): Promise<void> {
   const { switchFile, memory } = places;
   await mkdir(path.join(memory, 'users'), { recursive: true, mode: 0o700 });
@@ -28,7 +28,7 @@ export async function takeForwarding(user: string, places = MACHINE): Promise<vo
   if (value.trim() !== '1') await writeFile(switchFile, '1\n');
 }
 
-/** `user` needs it no more. When nobody does, the switch stands as it stood. Idempotent. */
+/** Unregisters `user`, and restores the original value if it was the last user. Idempotent. */
 export async function giveForwarding(user: string, places = MACHINE): Promise<void> {
   const { switchFile, memory } = places;
   await rm(path.join(memory, 'users', user), { force: true });
@@ -42,6 +42,6 @@ export async function giveForwarding(user: string, places = MACHINE): Promise<vo
     await writeFile(switchFile, former);
   }
   await rm(memory, { recursive: true, force: true });
-  // The folder above may be in use for something else.
+  // The parent directory may have other contents.
   await rmdir(path.dirname(memory)).catch(() => {});
 }

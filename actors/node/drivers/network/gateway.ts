@@ -1,4 +1,4 @@
-// The node's own address among those of its pods: the first of the range, which host-local gives to the bridge. Pure.
+// The node's address in its pod CIDR: the first one, which the host-local plugin assigns to the bridge. Pure.
 import { TroupeError } from '../../../../schemas/errors.ts';
 
 /** `10.244.1.0/24` → `10.244.1.1/24`. Errors: `SETUP`. */

@@ -1,28 +1,28 @@
-// The port by which a machine answers for addresses beside its own, and its twin in memory. Real adapter:
-// real-held-addresses.ts.
+// The port through which a machine announces load balancer IPs in addition to its own addresses, and its in-memory
+// adapter. The real adapter is real-held-addresses.ts.
 import { TroupeError } from '../../../../schemas/errors.ts';
 
 /**
- * A machine lets go of what nobody keeps again within so long: an agent that is dead takes nothing back, and another
- * node answers when the cluster has not heard it for 40 s. An agent that is started anew is back before.
+ * The lifetime of an address that is not renewed. A dead agent cannot remove its addresses, so they must expire before
+ * another node takes over, which happens after 40 s without a heartbeat. A restarted agent renews them in time.
  */
 export const HELD_SECONDS = 35;
 
 export interface HeldAddresses {
   /**
-   * For {@link HELD_SECONDS} the machine answers for these and no others of ours. Its neighbours are told of those
-   * that are new, since they may know another machine by them. Only Services are reached there, no server of the
-   * machine's own. What others have put there stays, and stays open. On `SETUP` it answers for none but these, and
-   * perhaps not for all.
+   * Announces exactly these addresses for {@link HELD_SECONDS}. New ones are advertised to the neighbours, whose ARP
+   * caches may point to another machine. The addresses reach only Services, not the machine's own servers. Addresses
+   * that other programs added are neither removed nor filtered. After a `SETUP` error, the machine announces a subset
+   * of these addresses.
    */
   keep(addresses: readonly string[]): Promise<void>;
-  /** Whether it could answer for any, as far as that can be told without doing so. Errors: `SETUP`. */
+  /** Checks that the machine could announce addresses, as far as possible without adding one. Errors: `SETUP`. */
   check(): Promise<void>;
 }
 
 export class MemoryHeldAddresses implements HeldAddresses {
   held: readonly string[] = [];
-  /** Why the machine takes no address that it does not have. */
+  /** If set, adding a new address fails with this message. */
   trouble: string | undefined;
 
   async keep(addresses: readonly string[]): Promise<void> {

@@ -1,7 +1,7 @@
-// Addresses that pods have left. Nobody answers there, so who is still connected would go on asking for minutes; and
-// the kernel remembers such a connection longer than its client does: another one from the same port would be led to
-// the same address, and be lost. So the node says at each of them that nobody listens, until a pod has it again. Which
-// addresses pods have is told by the files that the CNI plugin host-local keeps.
+// Rejects TCP traffic to released pod IPs until they are allocated again. Without a reset, a connected client would
+// retransmit for minutes. Conntrack also keeps the entry longer than the client does, so a new connection from the same
+// source port would be routed to the dead address. The allocated IPs are read from the files of the host-local CNI
+// plugin.
 import { type FSWatcher, watch } from 'node:fs';
 import { mkdir, readdir } from 'node:fs/promises';
 import { isIPv4 } from 'node:net';
@@ -12,25 +12,25 @@ import { runProgram } from '../runtime/programs.ts';
 import { ipamDir } from './cni.ts';
 import type { Run } from './real-routes.ts';
 
-/** As long as a client goes on asking where nobody answers. */
+/** How long a released IP is rejected: as long as a TCP client keeps retransmitting. */
 const REFUSED = '16m';
-/** Somebody may have emptied the packet filter. */
+/** Interval for rewriting the table, in case another program flushed the ruleset. */
 const LOOK_MS = 10_000;
-/** After a failure, and where changes are not told. */
+/** Interval after a failure, or when the directory cannot be watched. */
 const AGAIN_MS = 1_000;
 
 export interface LeftAddressesOptions {
-  /** The node's private directory for CNI. */
+  /** The node's private CNI directory. */
   readonly directory: string;
   readonly bridge: string;
   readonly clock: Clock;
   readonly trace: Trace;
   readonly signal: AbortSignal;
-  /** Default: in the network namespace of this process. */
+  /** Default: runs programs in the network namespace of this process. */
   readonly run?: Run;
 }
 
-/** Goes on until `signal` is aborted; the kernel's part stays. Errors: those of making the folder. */
+/** Runs until `signal` is aborted, and leaves the rules installed. Rejects only if the directory cannot be created. */
 export async function refuseWhereLeft(options: LeftAddressesOptions): Promise<void> {
   const { directory, bridge, clock, trace, signal, run = runProgram } = options;
   const folder = ipamDir(directory, bridge);
@@ -46,7 +46,7 @@ export async function refuseWhereLeft(options: LeftAddressesOptions): Promise<vo
     try {
       const now = (await readdir(folder)).filter(isIPv4);
       const left = taken.filter((ip) => !now.includes(ip));
-      // The files change several times with each pod.
+      // Skip irrelevant changes, since the files change several times per pod.
       if (!isDue && left.length === 0 && !now.some((ip) => refused.has(ip))) {
         taken = now;
         continue;
@@ -74,7 +74,7 @@ export async function refuseWhereLeft(options: LeftAddressesOptions): Promise<vo
 
 export const NOT_REFUSED = 'failed to install reject rules for released pod IPs';
 
-/** Undefined where too much is watched already. */
+/** Returns undefined if the watch fails, such as at the inotify limit. */
 function watched(folder: string, onChange: () => void): FSWatcher | undefined {
   try {
     return watch(folder, onChange).on('error', onChange);
@@ -83,14 +83,13 @@ function watched(folder: string, onChange: () => void): FSWatcher | undefined {
   }
 }
 
-/** The table's name. */
 export function leftTable(bridge: string): string {
   return `${bridge}-left`;
 }
 
 /**
- * What is refused by now stays so, but for the addresses that pods have. All of it is said each time, so that it does
- * not matter what there was.
+ * Returns the script that adds released IPs to the reject set and removes allocated ones. It also recreates the table
+ * and chains, so it works from any previous state.
  */
 function tableText(bridge: string, left: readonly string[], taken: readonly string[]): string {
   const table = `ip ${leftTable(bridge)}`;
@@ -106,7 +105,7 @@ function tableText(bridge: string, left: readonly string[], taken: readonly stri
     `add set ${table} addresses { type ipv4_addr; flags timeout; timeout ${REFUSED}; }`,
     ...refusing('from-others', 'forward'),
     ...refusing('from-node', 'output'),
-    // What is to be taken out has to be there.
+    // Add the allocated IPs first, because deleting a missing element fails.
     ...change('add', [...left, ...taken]),
     ...change('delete', taken),
   ];

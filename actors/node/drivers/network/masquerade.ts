@@ -1,6 +1,5 @@
-// Lets pods reach the world outside the cluster: what leaves the machine from a pod's address bears the
-// machine's own. One nftables table per node, written and removed as a whole. Traffic between pods is never
-// touched.
+// Masquerades traffic from pods to destinations outside the cluster. Each node has one nftables table, which is written
+// and removed whole. Traffic between pods is not translated.
 
 import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -9,10 +8,10 @@ import { noTable } from './nftables/remove-table.ts';
 import type { Run } from './real-routes.ts';
 
 export interface MasqueradeOptions {
-  /** The node's bridge, whose name the table bears. */
+  /** The node's bridge. The table has the same name. */
   readonly bridge: string;
   readonly podCIDR: string;
-  /** All pod addresses of the cluster. */
+  /** The cluster CIDR. */
   readonly podNetwork: string;
 }
 
@@ -20,7 +19,7 @@ export class Masquerade {
   private readonly bridge: string;
   private readonly run: Run;
   private readonly podNetwork: string;
-  /** What the kernel has, as nft lists it since it was written; undefined: it is to be written. */
+  /** nft's listing of the table right after the last write. Undefined if the table must be written. */
   private known: { readonly podCIDR: string; readonly listing: string } | undefined;
 
   constructor(bridge: string, run: Run = runProgram, podNetwork: string = POD_NETWORK) {
@@ -29,7 +28,7 @@ export class Masquerade {
     this.run = run;
   }
 
-  /** Writes the table anew, in one transaction, if it is not there as it should be. Errors: `SETUP`. */
+  /** Rewrites the table in one transaction unless it is known to be current. Errors: `SETUP`. */
   async keep(podCIDR: string): Promise<void> {
     if (this.known?.podCIDR === podCIDR) return;
     const text = masqueradeTable({ bridge: this.bridge, podCIDR, podNetwork: this.podNetwork });
@@ -40,21 +39,21 @@ export class Masquerade {
     this.known = { podCIDR, listing: await this.listing() };
   }
 
-  /** Whether it is as it was written; if not, the next `keep` writes it. */
+  /** Whether the table is unchanged since it was written. If not, the next `keep` rewrites it. */
   async isIntact(): Promise<boolean> {
     const listing = await this.listing();
-    // Somebody may have taken it away before it was first listed.
+    // Another program may have deleted the table before it was first listed.
     if (listing === '' || listing !== this.known?.listing) this.known = undefined;
     return this.known !== undefined;
   }
 
-  /** Empty when there is none. */
+  /** Returns an empty string if the table does not exist. */
   private async listing(): Promise<string> {
     return (await this.run('nft', ['list', 'table', 'ip', this.bridge])).stdout;
   }
 }
 
-/** The table in nftables' own words. */
+/** Returns the table in nftables syntax. */
 export function masqueradeTable({ bridge, podCIDR, podNetwork }: MasqueradeOptions): string {
   return `${noTable(bridge)}table ip ${bridge} {
   chain postrouting {

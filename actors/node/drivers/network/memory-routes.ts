@@ -1,10 +1,10 @@
-// The PodRoutes port in memory: remembers what it was told, and refuses what a kernel would.
+// In-memory PodRoutes adapter: stores the routes, and rejects those that a kernel would reject.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { contains } from '../../../../schemas/ipv4-range.ts';
 import type { PodRoute, PodRoutes } from './routes.ts';
 
 export class MemoryPodRoutes implements PodRoutes {
-  /** Ranges to which others have routes that come first. */
+  /** CIDRs for which other programs have routes that take precedence. */
   others: readonly string[] = [];
   private readonly near: readonly string[];
   private kept: readonly PodRoute[] = [];

@@ -1,5 +1,5 @@
-// What a node has in the packet filter of its machine for all its pods: what leads packets of Services, and what lets
-// pods out of the cluster. Whoever empties the filter takes away both, so they are looked at, and put back, together.
+// Combines a node's Service rules and its masquerade rule. Flushing the ruleset removes both, so they are checked and
+// restored together.
 import type { PacketRules, PortRoutes } from '../../ports/proxy.ts';
 import type { Masquerade } from './masquerade.ts';
 
@@ -13,13 +13,13 @@ export class NodeRules implements PacketRules {
   }
 
   async keep(own: string, routes: PortRoutes): Promise<readonly string[]> {
-    // What is refused of one does not keep the other from being written.
+    // A failure of one must not prevent writing the other.
     const [led, masked] = await Promise.allSettled([
       this.services.keep(own, routes),
       this.masquerade.keep(own),
     ]);
     if (led.status === 'rejected') {
-      // Perhaps because the filter is empty: then the next attempt is to write both.
+      // The ruleset may have been flushed. Check the masquerade table, so that the next attempt rewrites both.
       await this.masquerade.isIntact();
       throw led.reason;
     }

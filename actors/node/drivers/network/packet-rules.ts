@@ -1,5 +1,5 @@
-// Which adapter leads the packets of Services on this machine: ip_vs where the kernel has it and the node can have it
-// to itself, else nftables. See docs/decisions/0043-ipvs-proxy.md.
+// Selects the Service proxy mode: IPVS if the kernel supports it and the node can use it exclusively, otherwise
+// nftables. See docs/decisions/0043-ipvs-where-it-is.md.
 import type { PacketRules } from '../../ports/proxy.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { IpvsKernel } from './ipvs/kernel.ts';
@@ -23,21 +23,21 @@ export interface PacketRulesOptions extends ProxyChoice {
   readonly bridge: string;
   /** The cluster's pod network. Default: `10.244.0.0/16`. */
   readonly podNetwork?: string;
-  /** The node's own. */
+  /** The node's state directory. */
   readonly directory?: string;
-  /** Default: in the network namespace of this process. */
+  /** Default: runs programs in the network namespace of this process. */
   readonly run?: Run;
 }
 
 export interface ChosenRules {
   readonly rules: PacketRules;
-  /** What leads Services, and why not ip_vs: `nftables (the kernel has no ip_vs)`. */
+  /** The selected mode, with the reason if IPVS is unavailable: `nftables (the kernel has no ip_vs)`. */
   readonly leader: string;
-  /** False: a scheduler is asked for, and nothing here has it. */
+  /** False if a scheduler was requested but IPVS is not in use. */
   readonly isAsAsked: boolean;
 }
 
-/** Errors: `SETUP` when ip_vs is asked for by name and cannot be. */
+/** Errors: `SETUP` if the mode is `ipvs` and IPVS is unavailable. */
 export async function packetRules(options: PacketRulesOptions): Promise<ChosenRules> {
   const { bridge, directory, podNetwork, mode = 'auto', scheduler = 'rr', run = runProgram } = options;
   const kernel = new IpvsKernel(bridge, run);
@@ -47,7 +47,7 @@ export async function packetRules(options: PacketRulesOptions): Promise<ChosenRu
     const rules = new IpvsPacketRules({ bridge, podNetwork, scheduler, run });
     return { rules, leader: `ip_vs (${scheduler})`, isAsAsked: true };
   }
-  // An earlier agent may have led them by it.
+  // A previous agent may have used IPVS.
   await kernel.remove();
   if (mode === 'ipvs') throw lackError(lack!);
   return {
@@ -57,7 +57,7 @@ export async function packetRules(options: PacketRulesOptions): Promise<ChosenRu
   };
 }
 
-/** Errors: `SETUP` when this machine cannot do what is asked for by name. */
+/** Errors: `SETUP` if this machine does not support the requested mode. */
 export async function checkProxy(choice: ProxyChoice | undefined, run: Run = runProgram): Promise<void> {
   const lack = choice?.mode === 'ipvs' ? await ipvsLack(run) : undefined;
   if (lack) throw lackError(lack);

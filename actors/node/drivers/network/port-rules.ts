@@ -1,12 +1,12 @@
-// Takes away what the portmap plugin leaves of pods that were never removed in order. Each change is one transaction of
-// the kernel, so that a rule another node makes at the same moment is never lost.
+// Removes the iptables rules that the portmap plugin leaves behind for pods that were not torn down cleanly. Each
+// change is one transaction, so a rule that another node adds concurrently is never lost.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';
 
-/** portmap's own chains, shared by all networks of a machine. The first one has a rule for each port in use. */
+/** The chains that portmap shares between all networks on a machine. The first has a rule for each host port in use. */
 const SHARED_CHAINS = ['CNI-HOSTPORT-DNAT', 'CNI-HOSTPORT-SETMARK', 'CNI-HOSTPORT-MASQ'];
 
-/** Removes the rules of one CNI network; portmap notes its name in their comments. Idempotent. */
+/** Removes the rules of one CNI network, identified by its name in their comments. Idempotent. */
 export async function removePortRules(network: string): Promise<void> {
   const ours = (await natRules()).filter((rule) => rule.includes(`name: \\"${network}\\"`));
   const chains = ours.map(targetOf).filter((chain) => chain?.startsWith('CNI-DN-'));
@@ -22,8 +22,8 @@ export async function removePortRules(network: string): Promise<void> {
 }
 
 /**
- * Removes portmap's chains when no port is in use any more; it makes them again when it needs them. A chain that is
- * not empty cannot be removed, and then the whole transaction does nothing.
+ * Removes portmap's shared chains if no host port is in use; portmap recreates them on demand. Deleting a non-empty
+ * chain fails, which aborts the whole transaction.
  */
 async function removeSharedChains(): Promise<void> {
   const rules = await natRules();
@@ -39,12 +39,12 @@ async function removeSharedChains(): Promise<void> {
   ]);
 }
 
-/** As `iptables -S` prints them, one a line; none when iptables is not installed. */
+/** Returns the lines of `iptables -S`, or no rules if iptables is not installed. */
 async function natRules(): Promise<string[]> {
   return (await runProgram('iptables', ['-w', '-t', 'nat', '-S'])).stdout.split('\n');
 }
 
-/** Returns what is wrong when it was not done. */
+/** Applies the lines in one transaction. Returns the error message on failure. */
 async function change(lines: readonly string[]): Promise<string | undefined> {
   const input = ['*nat', ...lines, 'COMMIT', ''].join('\n');
   const { exitCode, stderr } = await runProgram('iptables-restore', ['--noflush', '-w'], input);

@@ -1,6 +1,6 @@
-// Connections that a pod has not taken yet, as the kernel knows them: those that wait at its listening sockets, those
-// half open, and those it had no room for. Of the last the pod's own side knows only that there were some: their
-// clients go on asking, and are found among the flows of the node.
+// Detects connections that a pod has not accepted yet: those in an accept queue, those half open, and those dropped
+// because the queue was full. The pod's network namespace only counts drops, so the clients that still retry are found
+// in the node's conntrack table.
 import { readFile } from 'node:fs/promises';
 import type { Arrivals } from '../../ports/arrivals.ts';
 import { runProgram } from '../runtime/programs.ts';
@@ -10,12 +10,12 @@ import type { Run } from './real-routes.ts';
 const HALF_OPEN = '03';
 const LISTENING = '0A';
 
-/** How many seconds the kernel remembers somebody who asks for a connection. */
+/** The conntrack timeout of a SYN_SENT entry, in seconds. */
 const ASKING = '/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_syn_sent';
-/** Who still asks has done so within so many seconds: the pauses between grow to 8 s in a quarter of a minute. */
+/** A client that still retries has sent a SYN within this many seconds. Its backoff reaches 8 s after 15 s. */
 const STILL = 10;
 
-/** Seconds left, state, and the client's address and port as the pod sees them. */
+/** Captures the remaining seconds, the state, and the client's address and port as the pod sees them. */
 const FLOW = /^tcp\s+\d+ (\d+) (\w+) .*?\bsrc=.*?\bsrc=\S+ dst=(\S+) sport=\d+ dport=(\d+)/;
 
 export function realArrivals(run: Run = runProgram): Arrivals {
@@ -33,16 +33,16 @@ export function realArrivals(run: Run = runProgram): Arrivals {
   };
 }
 
-/** Whether a listening socket has connections that nobody has accepted, or one is half open. */
+/** Whether a listening socket has unaccepted connections, or a connection is half open. */
 export function hasWaiting(sockets: string): boolean {
   return sockets.split('\n').some((line) => {
     const [, , , state, queues = ''] = line.trim().split(/\s+/);
-    // What a listening socket has received is its connections.
+    // For a listening socket, the receive queue is the accept queue.
     return state === HALF_OPEN || (state === LISTENING && Number.parseInt(queues.split(':')[1]!, 16) > 0);
   });
 }
 
-/** How often there was no room for a connection, since the pod has its network. */
+/** Returns how many connections the pod's listeners have dropped since its network namespace was created. */
 export function refusedIn(counters: string): number {
   const [names = [], values = []] = counters
     .split('\n')
@@ -52,15 +52,15 @@ export function refusedIn(counters: string): number {
 }
 
 export interface Flows {
-  /** As conntrack(8) lists them. */
+  /** The output of conntrack(8). */
   readonly flows: string;
-  /** As the pod's own tables have them. */
+  /** The pod's /proc/net/tcp and /proc/net/tcp6. */
   readonly sockets: string;
-  /** Who asks for a connection and is remembered for fewer seconds than this has given up. */
+  /** A SYN_SENT entry with fewer remaining seconds belongs to a client that has given up. */
   readonly stillFrom: number;
 }
 
-/** Whether somebody asks for a connection, or believes to have one, of which the pod has no socket. */
+/** Whether a client is still connecting, or has an established flow for which the pod has no socket. */
 export function hasUnheard({ flows, sockets, stillFrom }: Flows): boolean {
   return flows.split('\n').some((line) => {
     const [, left, state = '', address = '', port = ''] = FLOW.exec(line) ?? [];
@@ -69,7 +69,7 @@ export function hasUnheard({ flows, sockets, stillFrom }: Flows): boolean {
   });
 }
 
-/** Addresses stand there with their last byte first, also those of IPv4 in IPv6. */
+/** /proc/net/tcp prints addresses in reverse byte order, including IPv4-mapped ones. */
 function asInTable(address: string): string {
   return address
     .split('.')

@@ -1,9 +1,10 @@
-// Addresses that a machine answers for, in its kernel: on the link of its own address, each alone, with the metric by
-// which the node's routes are known. What is there is read each time. What is to stay is told the kernel again, which
-// drops it by itself when no agent does.
+// Announces load balancer IPs by adding them as /32 addresses to the interface with the node's IP, tagged with the
+// node's route metric. Each call reads the current addresses and renews the desired ones. The kernel expires an address
+// that no agent renews.
 //
-// Neighbours learn where an address is from whoever asks for another one in its name. So one datagram is sent from each
-// new address to one that nobody on the link is known by: the kernel has to ask for it, and all hear that.
+// Neighbours update their ARP caches from the sender address of any ARP request. To advertise a new address, the
+// adapter sends one datagram from it to an unused address on the subnet, which makes the kernel broadcast such a
+// request.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { HELD_SECONDS, type HeldAddresses } from './held-addresses.ts';
@@ -39,11 +40,11 @@ export class RealHeldAddresses implements HeldAddresses {
   }
 
   async keep(addresses: readonly string[]): Promise<void> {
-    // What ip_vs has on its device tells nobody on the link.
+    // Ignore the IPVS dummy interface, whose addresses are not announced on the link.
     const there = (await this.list()).filter(({ device }) => !isServiceDevice(device));
     const ours = there.filter(({ isOurs }) => isOurs);
     const held = addresses.filter((ip) => !there.some((one) => one.ip === ip && !one.isOurs));
-    // Another machine may answer for them by now: they go whatever else fails.
+    // Remove stale addresses first, whatever fails later, because another machine may announce them already.
     await this.remove(ours.filter(({ ip }) => !addresses.includes(ip)));
     await this.refuseOthers(held);
     const kept = ours.filter(({ ip }) => addresses.includes(ip));
@@ -74,7 +75,7 @@ export class RealHeldAddresses implements HeldAddresses {
 
   private async refuseOthers(held: readonly string[], ...how: string[]): Promise<void> {
     const { exitCode, stderr } = await this.run('nft', [...how, '-f', '-'], heldText(this.bridge, held));
-    // Where there is no nft there is nothing to take away.
+    // Without nft there is no table to delete.
     if (exitCode === 0 || (exitCode === 127 && held.length === 0)) return;
     const why = refusalIn(stderr, exitCode);
     throw new TroupeError('SETUP', `failed to install nftables filters for load balancer IPs: ${why}`);
@@ -95,7 +96,7 @@ export class RealHeldAddresses implements HeldAddresses {
     throw new TroupeError('SETUP', `ip: ${stderr.trim().replaceAll(/\s*\n\s*/g, ' ')}`);
   }
 
-  /** That nobody hears of it is no failure: neighbours find out by themselves within a minute. */
+  /** Best effort: neighbours refresh their ARP caches within a minute anyway. */
   private async announce(ip: string, { device, segment }: Uplink): Promise<void> {
     const { stdout } = await this.run('ip', ['-j', '-4', 'neigh', 'show', 'dev', device]);
     const known = (JSON.parse(stdout || '[]') as readonly { dst?: string }[]).map(({ dst = '' }) => dst);
@@ -110,7 +111,7 @@ interface Link {
   readonly addr_info?: readonly { readonly local: string; readonly metric?: number }[];
 }
 
-/** The last address of a network but its broadcast address that is not taken. */
+/** Returns the highest unused address of a subnet, excluding the broadcast address. */
 function lastFree(segment: string, taken: ReadonlySet<string>): string | undefined {
   const [base = '', bits = ''] = segment.split('/');
   const first = base.split('.').reduce((sum, part) => sum * 256 + Number(part), 0);

@@ -1,5 +1,5 @@
-// The pod network of one node on this machine: bridge, CNI configuration, masquerading, and the routes to
-// the pods of other nodes, put together. Packets of pods are made small enough for the ways that there are.
+// The pod network of one node: the bridge, the CNI configuration, masquerading and the routes to other nodes' pods. It
+// lowers the pod MTU when a route uses VXLAN.
 
 import { policyTable } from '../firewall/table.ts';
 import { runProgram } from '../runtime/programs.ts';
@@ -16,7 +16,7 @@ import type { PodRoute, PodRoutes } from './routes.ts';
 import { VXLAN_BYTES } from './vxlan.ts';
 
 export interface NetworkPlace {
-  /** The node's private directory for CNI. */
+  /** The node's private CNI directory. */
   readonly directory: string;
   readonly bridge: string;
 }
@@ -35,7 +35,7 @@ export class RealPodNetwork implements PodRoutes {
   readonly masquerade: Masquerade;
   private readonly routes: RealPodRoutes;
   private podCIDR: string | undefined;
-  /** What the plugins were told last; 0: it is to be told anew. */
+  /** The MTU in the CNI configuration. 0 means that the configuration must be rewritten. */
   private mtu = 0;
 
   constructor(options: PodNetworkOptions) {
@@ -45,7 +45,7 @@ export class RealPodNetwork implements PodRoutes {
     this.routes = new RealPodRoutes(options);
   }
 
-  /** Makes the network for pods of this range. Safe to repeat. Errors: `SETUP`. */
+  /** Sets up the network for this pod CIDR. Idempotent. Errors: `SETUP`. */
   async open(podCIDR: string): Promise<void> {
     const { bridge } = this.options;
     if (podCIDR !== this.podCIDR) this.mtu = 0;
@@ -72,7 +72,7 @@ export class RealPodNetwork implements PodRoutes {
     return this.routes.foreign(ranges);
   }
 
-  /** Pods that run keep the size they began with: the kernel tells them when a packet is too large for its way. */
+  /** Running pods keep their original MTU and rely on path MTU discovery. */
   private async configure(routes: readonly PodRoute[]): Promise<void> {
     const { directory, bridge } = this.options;
     const isFar = routes.some(({ how }) => how === 'vxlan');
@@ -83,14 +83,14 @@ export class RealPodNetwork implements PodRoutes {
   }
 }
 
-/** Takes all of it away. Pods must be gone before. Idempotent. */
+/** Removes the node's entire pod network. Remove the pods first. Idempotent. */
 export async function removePodNetwork({ directory, bridge }: NetworkPlace): Promise<void> {
   await new RealPodRoutes({ bridge, cluster: '', address: '' }).remove();
   await removeCni({ directory, bridge });
   await removeTable(bridge);
   await removeTable(leftTable(bridge));
   await removeTable(policyTable(bridge), runProgram, 'inet');
-  // Which virtual services are ours stands in the table that goes next.
+  // Remove IPVS first, because the Service table records which virtual services belong to this node.
   await new IpvsKernel(bridge).remove();
   await removePacketRules(bridge);
   await new RealHeldAddresses({ bridge, cluster: '', address: '' }).keep([]);

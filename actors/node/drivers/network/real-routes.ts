@@ -1,6 +1,6 @@
-// The PodRoutes port in the kernel of this machine. Ours bear a protocol number and a metric that are the
-// node's own, so that they are found again after a crash, and two nodes of a machine never touch each
-// other's. What is there is read each time and only what differs is written, in one batch.
+// The real PodRoutes adapter. Routes are tagged with Troupe's protocol number and a per-node metric, so that they are
+// found again after a crash and two nodes on one machine do not touch each other's routes. Each call reads the kernel's
+// state and writes only the differences, in one batch.
 import { createHash } from 'node:crypto';
 import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -10,9 +10,9 @@ import { foreignRoutes, type KernelRoute } from './foreign-routes.ts';
 import { type PodRoute, type PodRoutes, sameRoute } from './routes.ts';
 import { VXLAN_BYTES, VXLAN_PORT, vxlanDevice, vxlanGateway, vxlanIdentifier, vxlanMac } from './vxlan.ts';
 
-/** `ip route show proto 84` shows the routes of all nodes of Troupe on a machine. */
+/** `ip route show proto 84` lists the routes of all Troupe nodes on a machine. */
 export const ROUTE_PROTOCOL = 84;
-/** Of a link that has none of its own worth mentioning, such as loopback. */
+/** The MTU to assume if the uplink is unknown or is the loopback interface. */
 const USUAL_MTU = 1_500;
 
 export type Run = (program: string, args: readonly string[], input?: string) => Promise<ProgramResult>;
@@ -21,29 +21,29 @@ export interface RealRoutesOptions {
   readonly cluster: string;
   /** The cluster's pod network. Default: `10.244.0.0/16`. */
   readonly podNetwork?: string;
-  /** The node's bridge, from whose name all others follow. */
+  /** The node's bridge. The VXLAN device name and the route metric are derived from it. */
   readonly bridge: string;
   /** The machine's InternalIP. */
   readonly address: string;
-  /** Default: in the network namespace of this process. */
+  /** Default: runs programs in the network namespace of this process. */
   readonly run?: Run;
 }
 
-/** The link that bears the InternalIP. */
+/** The interface that has the InternalIP. */
 export interface Uplink {
   readonly device: string;
   readonly segment: string;
   readonly mtu: number;
 }
 
-/** What the kernel has of ours. */
+/** This node's routes, neighbour entries and FDB entries in the kernel. */
 interface Found {
   readonly routes: readonly KernelRoute[];
   readonly neighbours: readonly { readonly dst: string; readonly lladdr?: string }[];
   readonly frames: readonly { readonly mac: string; readonly dst?: string }[];
 }
 
-/** The metric by which a node's routes are told from those of others on its machine. */
+/** The metric that distinguishes a node's routes from the others on its machine. */
 export function routeMetric(bridge: string): number {
   const hash = createHash('sha256').update(bridge).digest('hex').slice(0, 7);
   return 65_536 + Number.parseInt(hash, 16);
@@ -67,7 +67,7 @@ export class RealPodRoutes implements PodRoutes {
     return uplink ? [uplink.segment] : [];
   }
 
-  /** Undefined when no link bears the address. */
+  /** Returns undefined if no interface has the address. */
   async uplink(): Promise<Uplink | undefined> {
     const { address } = this.options;
     for (const { ifname, mtu, addr_info } of await this.read<KernelLink>('ip', '-4', 'address', 'show')) {
@@ -100,14 +100,14 @@ export class RealPodRoutes implements PodRoutes {
     for (const result of done) if (result.status === 'rejected') throw result.reason;
   }
 
-  /** What removal takes away: all of ours, whatever the cluster. */
+  /** Removes this node's routes and VXLAN device, regardless of the cluster. */
   async remove(): Promise<void> {
     if (await this.vxlan()) await this.batch('ip', [`link delete dev ${this.device}`]);
     const { others } = this.superfluous({ ...(await this.found()), neighbours: [], frames: [] }, []);
     await this.batch('ip', others);
   }
 
-  /** The VXLAN device is there as long as a route needs it, and is made anew when it is another's. */
+  /** Ensures that the VXLAN device exists only while a route needs it. Recreates it if its settings differ. */
   private async keepDevice(own: string, routes: readonly PodRoute[]): Promise<void> {
     const { address, cluster } = this.options;
     const { device } = this;
@@ -124,7 +124,7 @@ export class RealPodRoutes implements PodRoutes {
       const tunnel = `vxlan id ${id} local ${address} dstport ${VXLAN_PORT} nolearning`;
       lines.push(`link add name ${device} address ${vxlanMac(address)} mtu ${mtu} type ${tunnel}`);
     } else if (is.mtu !== mtu) lines.push(`link set dev ${device} mtu ${mtu}`);
-    // The machine speaks to pods behind a router from this address, and their answers find the way back.
+    // The node uses this source address for pods behind VXLAN, so that their replies return through the tunnel.
     const first = `${vxlanGateway(own)}/32`;
     const there = isOurs ? ipv4Of(is!) : [];
     for (const other of there) if (other !== first) lines.push(`address delete ${other} dev ${device}`);
@@ -150,7 +150,7 @@ export class RealPodRoutes implements PodRoutes {
     return { routes: ours, neighbours, frames };
   }
 
-  /** Routes that work: over VXLAN that takes the route, the peer's hardware address, and where frames to it go. */
+  /** Returns the usable routes. A VXLAN route also needs its neighbour entry and its FDB entry. */
   private complete({ routes, neighbours, frames }: Found): PodRoute[] {
     const known = routes.flatMap(({ dst: podCIDR, gateway, dev }): PodRoute[] => {
       if (gateway === undefined) return [];
@@ -198,7 +198,7 @@ export class RealPodRoutes implements PodRoutes {
     ];
   }
 
-  /** Lines that fail do not keep the others from being done. */
+  /** Runs all lines, even if some fail. */
   private async batch(program: 'ip' | 'bridge', lines: readonly string[]): Promise<void> {
     if (lines.length === 0) return;
     const input = `${lines.join('\n')}\n`;
@@ -208,11 +208,11 @@ export class RealPodRoutes implements PodRoutes {
     throw new TroupeError('SETUP', `${program}: ${words}`);
   }
 
-  /** None when there is nothing such, as of a device that is not there. */
+  /** Returns an empty list if the command fails, such as for a missing device. */
   private async read<T>(program: 'ip' | 'bridge', ...args: readonly string[]): Promise<T[]> {
     const { exitCode, stdout } = await this.run(program, ['-j', ...args]);
     if (exitCode !== 0 || stdout.trim() === '') return [];
-    // Links that do not match are listed as empty objects.
+    // `ip` prints interfaces that do not match as empty objects.
     return (JSON.parse(stdout) as T[]).filter((one) => Object.keys(one as object).length > 0);
   }
 }

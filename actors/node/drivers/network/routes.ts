@@ -1,42 +1,43 @@
-// Which ways lead to the pods of other machines: the decision, and the port that carries it out. Where both
-// machines share a segment the other one is the gateway; where a router lies between them, frames travel in
-// VXLAN. Node objects come from the network, so nothing in them is believed that is not an address, or a
-// range of pods nobody else has.
+// Computes the routes to the pods of other machines, and declares the port that installs them. A machine on the same
+// subnet is used as the gateway directly, and one behind a router is reached over VXLAN. Node objects are untrusted
+// input, so only valid addresses and pod CIDRs that do not overlap are used.
 
 import { POD_NETWORK } from '../../../../schemas/addresses.ts';
 import { contains, networkOf, overlaps } from '../../../../schemas/ipv4-range.ts';
 import type { Node } from '../../../../schemas/node.ts';
 
-/** The way to the pods of one other machine. */
+/** The route to the pods of one other machine. */
 export interface PodRoute {
-  /** Its range of pod addresses: `10.244.2.0/24`. */
+  /** The machine's pod CIDR, such as `10.244.2.0/24`. */
   readonly podCIDR: string;
-  /** Its own address. */
+  /** The machine's InternalIP. */
   readonly via: string;
   readonly how: 'direct' | 'vxlan';
 }
 
 /**
- * The machine's routes to the pods of others. Real adapter: real-routes.ts; twin: memory-routes.ts. What others have
- * put there is never changed.
+ * The machine's routes to the pods of other nodes. The adapters are real-routes.ts and memory-routes.ts. Routes of
+ * other programs are never changed.
  */
 export interface PodRoutes {
   /** The cluster's pod network. Default: `10.244.0.0/16`. */
   readonly podNetwork?: string;
-  /** Networks that this machine reaches without a router, as CIDR. */
+  /** The CIDRs of the subnets that this machine reaches without a router. */
   segments(): Promise<string[]>;
   /**
-   * From now on there are these routes and no others of ours; `own` is the range of this machine's pods. Only what
-   * differs is written. A route that cannot be is left out, the others are made, and then it rejects with SETUP.
+   * Replaces this node's routes, writing only the differences. `own` is this node's pod CIDR. If a route cannot be
+   * installed, it installs the others and then rejects with SETUP.
    */
   keep(own: string, routes: readonly PodRoute[]): Promise<void>;
-  /** Those of ours that are there, in the order of their ranges. */
+  /** Lists this node's installed routes, sorted by CIDR. */
   list(): Promise<PodRoute[]>;
-  /** Routes of others that packets to these ranges take instead: `10.244.2.0/24 via 192.0.2.7 dev eth1`. */
+  /**
+   * Lists the routes of other programs that take precedence for these CIDRs: `10.244.2.0/24 via 192.0.2.7 dev eth1`.
+   */
   foreign(ranges: readonly string[]): Promise<string[]>;
 }
 
-/** Of a machine whose pods are on a network of somebody else: it knows the other nodes and keeps no routes. */
+/** For a node whose pod network Troupe does not manage. The node still tracks its peers but installs no routes. */
 export const NO_ROUTES: PodRoutes = {
   segments: async () => [],
   keep: async () => {},
@@ -47,16 +48,17 @@ export const NO_ROUTES: PodRoutes = {
 export interface RoutesFrom {
   /** The cluster's pod network. Default: `10.244.0.0/16`. */
   readonly podNetwork?: string;
-  /** This machine's node. */
+  /** The name of this machine's node. */
   readonly node: string;
-  /** Its InternalIP. */
+  /** The node's InternalIP. */
   readonly address: string;
   readonly segments: readonly string[];
 }
 
 /**
- * The routes that a machine should have, in the order of their ranges. Of two nodes that claim one range, the one that
- * was there first counts. A node at our own address shares our routes already, or cannot be reached: {@link doubles}.
+ * Returns the routes that a machine needs, sorted by CIDR. If two nodes have overlapping pod CIDRs, the older node
+ * wins. A node with this node's own address is skipped: it shares this machine's routes or is unreachable, see
+ * {@link doubles}.
  */
 export function routesWanted(nodes: readonly Node[], self: RoutesFrom): PodRoute[] {
   const own = nodes.find(({ metadata }) => metadata.name === self.node)?.spec?.podCIDR;
@@ -75,8 +77,8 @@ export function routesWanted(nodes: readonly Node[], self: RoutesFrom): PodRoute
 }
 
 /**
- * Names of nodes on other machines that say they are at our own address, as virtual machines do whose default routes
- * lead through networks of their own. Nodes of one machine are known by its boot id.
+ * Returns the nodes on other machines that report this node's address, as virtual machines behind separate NAT networks
+ * do. The boot ID identifies nodes on the same machine.
  */
 export function doubles(nodes: readonly Node[], self: Pick<RoutesFrom, 'node' | 'address'>): string[] {
   const bootOf = (node?: Node) => node?.status?.nodeInfo?.bootID || undefined;

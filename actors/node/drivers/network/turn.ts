@@ -1,22 +1,22 @@
-// One node at a time chooses its range of pod addresses in a network: each looks at the routes that are there, and two
-// that look in the same moment would take the same. The turn is an abstract socket, which is of the network namespace
-// and ends with the process that has it. It is bounded both ways: nobody waits for ever for one whose cluster is away.
+// A machine-wide lock for choosing a pod CIDR. Each node picks one from the existing routes, so two concurrent nodes
+// would pick the same. The lock is an abstract socket, which is scoped to the network namespace and released when its
+// process exits. Waiting and holding both time out, so a node whose cluster is unreachable cannot block the others.
 import { createServer, type Server } from 'node:net';
 import type { Clock, Trace } from '../../../../messaging/ports.ts';
 
 export interface TurnOptions {
   readonly clock: Clock;
   readonly trace: Trace;
-  /** Of what is taken in turns. */
+  /** The name of the lock. */
   readonly name?: string;
-  /** After so long it goes on without its turn. */
+  /** After this time, the caller proceeds without the lock. */
   readonly waitMs?: number;
-  /** After so long others need not wait for it any more. */
+  /** After this time, the lock is released automatically. */
   readonly holdMs?: number;
 }
 
 export interface Turn {
-  /** Safe to repeat. */
+  /** Releases the lock. Idempotent. */
   end(): void;
 }
 

@@ -1,30 +1,30 @@
-// How frames travel to machines behind a router: one VXLAN device a node, which learns nothing and floods
-// nothing. All that a peer has to know follows from addresses, so that nothing is exchanged: the hardware
-// address of a device from its machine's address, the network identifier from the cluster's name. Pure.
+// VXLAN settings for reaching machines behind a router. Each node has one VXLAN device, without learning or flooding.
+// Peers exchange no state: a device's MAC address is derived from its machine's IP, and the VNI from the cluster name.
+// Pure.
 import { createHash } from 'node:crypto';
 
-/** UDP port of the frames, IANA's own: open it between machines that do not share a segment. */
+/** The IANA port for VXLAN. This UDP port must be open between machines on different subnets. */
 export const VXLAN_PORT = 4789;
-/** What VXLAN takes of each packet over IPv4. */
+/** The VXLAN overhead per packet over IPv4. */
 export const VXLAN_BYTES = 50;
 
-/** An interface's name has at most 15 bytes: `troupe0123456ab` → `trou0123456abvx`. */
+/** Interface names are limited to 15 bytes: `troupe0123456ab` → `trou0123456abvx`. */
 export function vxlanDevice(bridge: string): string {
   return bridge.length <= 13 ? `${bridge}vx` : `${bridge.slice(0, 4)}${bridge.slice(-9)}vx`;
 }
 
-/** Frames of other clusters between the same machines are told by it. Never 0, at most 24 bits. */
+/** The VNI, which separates clusters that run on the same machines. It has 24 bits and is never 0. */
 export function vxlanIdentifier(cluster: string): number {
   return (Number.parseInt(createHash('sha256').update(cluster).digest('hex').slice(0, 6), 16) || 1) >>> 0;
 }
 
-/** The hardware address of the device on the machine with this address; locally administered. */
+/** The locally administered MAC address of the VXLAN device on the machine with this IP. */
 export function vxlanMac(address: string): string {
   const bytes = address.split('.').map((part) => Number(part).toString(16).padStart(2, '0'));
   return ['0a', '54', ...bytes].join(':');
 }
 
-/** The address that stands for a peer's device, first of its range: `10.244.2.0/24` → `10.244.2.0`. */
+/** The IP of a peer's VXLAN device, the network address of its pod CIDR: `10.244.2.0/24` → `10.244.2.0`. */
 export function vxlanGateway(podCIDR: string): string {
   return podCIDR.slice(0, podCIDR.indexOf('/'));
 }

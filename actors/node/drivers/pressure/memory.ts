@@ -1,8 +1,8 @@
-// The MachineLevels port in memory: a machine of which others say what is left.
+// In-memory MachineLevels adapter, whose available resources the caller sets.
 import type { Levels, MachineLevels } from '../../ports/machine.ts';
 
 export class MemoryLevels implements MachineLevels {
-  /** What there is; may be changed at any time. */
+  /** The values to report. Can be changed at any time. */
   levels: Levels;
 
   constructor(levels: Levels = {}) {

@@ -1,12 +1,12 @@
-// The MachineLevels port on this machine: asks the kernel how much memory, disk, inodes and process ids are left. Reads
-// only; what cannot be read is left out.
+// The real MachineLevels adapter: reads the available memory, disk space, inodes and PIDs from the kernel. Omits
+// signals that it cannot read.
 import { readFile, statfs } from 'node:fs/promises';
 import type { Level, Levels, MachineLevels } from '../../ports/machine.ts';
 
 export interface RealLevelsOptions {
-  /** On the file system of the node's own files. */
+  /** A path on the node's file system (nodefs). */
   readonly nodePath: string;
-  /** On that of its images; undefined while nobody knows. */
+  /** Returns a path on the image file system (imagefs), or undefined while it is unknown. */
   readonly imagePath: () => Promise<string | undefined>;
 }
 
@@ -45,12 +45,12 @@ async function diskLevels(path: string): Promise<DiskLevels> {
   const { blocks, bavail, bsize, files, ffree } = found;
   return {
     bytes: { capacity: blocks * bsize, available: bavail * bsize },
-    // Some file systems make inodes as they are needed, and say that they have none.
+    // Some file systems allocate inodes dynamically and report a total of 0.
     ...(files > 0 && { inodes: { capacity: files, available: ffree } }),
   };
 }
 
-/** From the text of /proc/meminfo. */
+/** Parses the contents of /proc/meminfo. */
 export function memoryLevel(text: string): Level | undefined {
   const [capacity, available] = ['MemTotal', 'MemAvailable'].map((name) => {
     const found = new RegExp(`^${name}: +(\\d+) kB$`, 'm').exec(text)?.[1];

@@ -1,5 +1,5 @@
-// Asks a gRPC server for its health: one call over one HTTP/2 connection that is torn down when it is answered. By hand
-// and not with a gRPC client, whose channels stay open to a server that takes the connection and says nothing.
+// Performs a gRPC health check as one call on a new HTTP/2 connection, which is closed after the response. It does not
+// use a gRPC client, whose channels stay open to a server that accepts the connection but never responds.
 import { type ClientHttp2Session, connect, constants, type IncomingHttpHeaders } from 'node:http2';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { addressOf, dialFailure, GRPC_FAILURES } from '../../ports/probe-errors.ts';
@@ -8,7 +8,7 @@ import type { GrpcAnswer, GrpcQuestion, NoAnswer } from '../../ports/prober.ts';
 const METHOD = '/grpc.health.v1.Health/Check';
 const SERVING = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'];
 const UNIMPLEMENTED = 12;
-/** A flag, then four bytes of length. */
+/** The gRPC message prefix: a compression flag and a four-byte length. */
 const PREFIX_BYTES = 5;
 const LONGEST_ANSWER_BYTES = 64 * 1024;
 
@@ -22,7 +22,7 @@ export function askHealth(clock: Clock, question: GrpcQuestion): Promise<GrpcAns
     };
     const timer = clock.after(question.timeoutMs, () => end({ failure: GRPC_FAILURES.late(question) }));
     const unreachable = (error: NodeJS.ErrnoException) => {
-      // A call that is dropped together with its connection knows why as its cause.
+      // When a connection failure cancels the stream, the original error is the cause.
       const { code, message } = (error.cause ?? error) as NodeJS.ErrnoException;
       end({ failure: GRPC_FAILURES.unreachable(question, dialFailure(question, code, message)) });
     };
@@ -79,7 +79,7 @@ function answerOf(headers: IncomingHttpHeaders, body: Buffer): GrpcAnswer | NoAn
   return { serving: SERVING[statusIn(body.subarray(PREFIX_BYTES))] ?? 'UNKNOWN' };
 }
 
-/** gRPC escapes like a URL; a server may get that wrong. */
+/** `grpc-message` is percent-encoded, but a server may encode it incorrectly. */
 function plainText(escaped: string): string {
   try {
     return decodeURIComponent(escaped);
@@ -104,7 +104,7 @@ function requestOf(service: string): Buffer {
   return Buffer.concat([Buffer.from([0x0a, ...length]), text]);
 }
 
-/** `HealthCheckResponse { ServingStatus status = 1 }`: one small number, absent when it is 0. */
+/** Decodes `HealthCheckResponse { ServingStatus status = 1 }`. The field is one byte, and is absent if it is 0. */
 function statusIn(message: Buffer): number {
   return message[0] === 0x08 ? (message[1] ?? 0) : 0;
 }

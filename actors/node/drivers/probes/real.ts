@@ -1,5 +1,5 @@
-// The real side of the Prober port: a connection of its own for each question, closed when it is answered. Nothing is
-// pooled and nothing is kept: hundreds of containers are asked each second.
+// The real Prober adapter. Each probe opens its own connection and closes it after the response. Nothing is pooled or
+// retained, since hundreds of containers can be probed per second.
 import { type ClientRequest, request as plain } from 'node:http';
 import { request as secure } from 'node:https';
 import { connect } from 'node:net';
@@ -16,7 +16,7 @@ import {
 } from '../../ports/prober.ts';
 import { askHealth } from './real-grpc.ts';
 
-/** Applications know probes by the name of kubelet's. */
+/** Applications recognize probes by the kubelet's User-Agent. */
 const USER_AGENT = 'kube-probe/1.34';
 
 type Headers = Record<string, string | string[]>;
@@ -45,7 +45,7 @@ function tryTcp(clock: Clock, place: Place): Promise<NoAnswer | undefined> {
   });
 }
 
-/** The time-out is for all of it, redirections included. */
+/** The timeout covers the whole probe, including redirects. */
 async function askHttp(clock: Clock, question: HttpQuestion): Promise<HttpAnswer | NoAnswer> {
   const until = clock.monotonic() + question.timeoutMs;
   let now = question;
@@ -59,7 +59,7 @@ async function askHttp(clock: Clock, question: HttpQuestion): Promise<HttpAnswer
   }
 }
 
-/** Where a redirection leads, unless to another host. */
+/** Returns the request that follows a redirect, or undefined if the redirect points to another host. */
 function sameHost(question: HttpQuestion, location: string): HttpQuestion | undefined {
   try {
     const before = new URL(urlOf(question));
@@ -89,7 +89,7 @@ function askOnce(
     try {
       request = start(question);
     } catch (error) {
-      // A path or a header that cannot be sent.
+      // The path or a header is invalid.
       return fail((error as Error).message);
     }
     request.on('error', ({ code, message, syscall }: NodeJS.ErrnoException) => {
@@ -124,7 +124,7 @@ function start(question: HttpQuestion): ClientRequest {
   return scheme === 'HTTPS' ? secure({ ...shared, rejectUnauthorized: false }) : plain(shared);
 }
 
-/** An empty value takes a header that probes have by themselves away. */
+/** An empty value removes a default header. */
 function headersOf({ headers }: HttpQuestion): Headers {
   const sent: Headers = { 'user-agent': USER_AGENT, accept: '*/*', connection: 'close' };
   const given: Record<string, string[]> = {};

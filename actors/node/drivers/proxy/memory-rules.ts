@@ -1,4 +1,4 @@
-// The PacketRules port in memory: keeps what it is told, and says what becomes of a packet.
+// In-memory PacketRules adapter: stores the routes and computes the verdict for a packet.
 import type { Clock, Random } from '../../../../messaging/ports.ts';
 import type { PacketRules, PortRoute, PortRoutes, Target } from '../../ports/proxy.ts';
 import { type Packet, type PacketPlace, type Verdict, verdictOn } from './verdict.ts';
@@ -12,7 +12,7 @@ export class MemoryPacketRules implements PacketRules {
   private readonly options: MemoryRulesOptions;
   private kept: PortRoutes = new Map();
   private isWhole = true;
-  /** Clients that stay with their target, by route and client. */
+  /** Session affinity entries, by route and client. */
   private readonly stays = new Map<string, { readonly target: Target; readonly until: number }>();
 
   constructor(options: MemoryRulesOptions) {
@@ -33,13 +33,13 @@ export class MemoryPacketRules implements PacketRules {
     return this.kept;
   }
 
-  /** Somebody else empties the packet filter. */
+  /** Simulates another program flushing the ruleset. */
   flush(): void {
     this.kept = new Map();
     this.isWhole = false;
   }
 
-  /** What becomes of the first packet of a connection. */
+  /** Returns the verdict for the first packet of a connection. */
   verdict(packet: Packet): Verdict {
     return verdictOn(this.kept, packet, this.options, (...drawn) => this.choose(...drawn));
   }

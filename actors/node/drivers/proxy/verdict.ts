@@ -1,9 +1,9 @@
-// What becomes of one packet under given routes: the meaning of what the packet filter is told, in a few lines. The
-// twin answers by it, and the conformance spec holds the kernel to it. Pure.
+// A reference model of the packet filter: computes what happens to one packet under the given routes. The in-memory
+// adapter uses it, and the conformance spec checks the kernel against it. Pure.
 import { contains } from '../../../../schemas/ipv4-range.ts';
 import type { PortRoute, PortRoutes, Target } from '../../ports/proxy.ts';
 
-/** The first packet of a connection, as it comes to the node or leaves it. */
+/** The first packet of a connection, entering or leaving the node. */
 export interface Packet {
   readonly protocol: 'tcp' | 'udp';
   readonly from: string;
@@ -12,13 +12,13 @@ export interface Packet {
 }
 
 export interface PacketPlace {
-  /** The addresses of the node. */
+  /** The node's addresses. */
   readonly addresses: readonly string[];
-  /** All pods of the cluster. */
+  /** The cluster's pod network. */
   readonly podNetwork: string;
 }
 
-/** `kept`: whether who answers sees the address of who asked. Undefined: the packet is none of ours. */
+/** `kept` is true if the source address is preserved. Undefined means that no Service matches the packet. */
 export type Verdict = { readonly target: Target; readonly kept: boolean } | 'refused' | 'dropped' | undefined;
 
 export type Choose = (route: PortRoute, from: string, targets: readonly Target[]) => Target;
@@ -29,7 +29,7 @@ export function verdictOn(routes: PortRoutes, packet: Packet, place: PacketPlace
     const targets = isLocal ? route.local : route.targets;
     if (targets.length === 0) return 'refused';
     const target = choose(route, packet.from, targets);
-    // A pod that reaches itself would not know its own answer.
+    // Hairpin traffic must be masqueraded, or the pod would not recognize the reply.
     return { target, kept: isKept && target.ip !== packet.from };
   };
   const fromOutside = (route: PortRoute): Verdict => {

@@ -1,4 +1,4 @@
-// The path of a control group below the root of its tree: never the root itself, and never above it. Pure.
+// Normalizes a cgroup path so that it lies strictly below the root of the hierarchy. Pure.
 import path from 'node:path';
 
 export function groupPath(group: string): string {

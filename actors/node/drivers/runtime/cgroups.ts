@@ -1,17 +1,17 @@
-// Removes control groups that runtimes leave behind: a runtime makes a pod's parent group and never removes it. Works
-// on version 1 (one tree per controller) and version 2 (one tree). Never touches a group that still has processes.
+// Removes leftover cgroups: a runtime creates a pod's parent cgroup but never removes it. Supports cgroup v1 (one
+// hierarchy per controller) and v2 (unified). Skips cgroups that still have processes.
 import { readdir, rmdir } from 'node:fs/promises';
 import path from 'node:path';
 import { groupPath } from './cgroup-path.ts';
 
 export const CGROUP_ROOT = '/sys/fs/cgroup';
 
-/** Removes the group at `group` (such as `/troupe/pod1`) with the groups below it, in every tree. Idempotent. */
+/** Removes the cgroup `group`, such as `/troupe/pod1`, and its descendants from every hierarchy. Idempotent. */
 export async function removeCgroup(group: string): Promise<void> {
   for (const folder of await placesOf(group)) await removeTree(folder);
 }
 
-/** The folders in which the group exists now; empty when it is gone. */
+/** Returns the existing directories of the cgroup, or none if it was removed. */
 export async function cgroupFolders(group: string): Promise<string[]> {
   const found: string[] = [];
   for (const folder of await placesOf(group)) if ((await foldersIn(folder)) !== undefined) found.push(folder);
@@ -30,7 +30,7 @@ async function removeTree(folder: string): Promise<void> {
     await rmdir(folder);
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
-    // Busy: something still runs in it. Whoever stops that asks again.
+    // EBUSY means that a process still runs in the cgroup. The caller retries after stopping it.
     if (code !== 'ENOENT' && code !== 'EBUSY' && code !== 'ENOTDIR') throw error;
   }
 }

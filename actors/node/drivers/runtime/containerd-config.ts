@@ -1,10 +1,10 @@
-// What a private containerd is told in files: its own configuration and where images come from. Only texts are made
-// here, from paths and addresses; the pitfalls the settings avoid are named beside them.
+// Generates the configuration files of a private containerd: config.toml and the registry mirrors. It only builds
+// strings. The comments name the problem that each unusual setting avoids.
 import path from 'node:path';
 
 export const DEFAULT_SANDBOX_IMAGE = 'registry.k8s.io/pause:3.6';
 
-/** Everything of one private containerd lies in its directory. */
+/** The files of a private containerd, all inside its directory. */
 export interface ContainerdPaths {
   readonly directory: string;
   readonly config: string;
@@ -36,16 +36,16 @@ export interface ConfigInput {
   readonly cniConfDir: string;
   readonly cniBinDir: string;
   readonly sandboxImage: string;
-  /** Names and paths of the OCI runtimes present; the first is the default. */
+  /** Names and paths of the installed OCI runtimes. The first is the default. */
   readonly ociRuntimes: readonly { readonly name: string; readonly path: string }[];
 }
 
 /**
  * containerd's config.toml (version 2, read by 1.6 to 2.x).
- * `restrict_oom_score_adj`: without CAP_SYS_RESOURCE no container would start otherwise.
- * `netns_mounts_under_state_dir`: keeps the pods' network namespaces out of the machine's /run/netns.
- * `opt`: containerd would make /opt/containerd.
- * `nri`: 2.x would replace the machine's /var/run/nri/nri.sock and launch the plugins in /opt/nri.
+ * - `restrict_oom_score_adj`: otherwise no container starts without CAP_SYS_RESOURCE.
+ * - `netns_mounts_under_state_dir`: keeps the pods' network namespaces out of the machine's /run/netns.
+ * - `opt`: otherwise containerd creates /opt/containerd.
+ * - `nri`: otherwise 2.x replaces the machine's /var/run/nri/nri.sock and launches the plugins in /opt/nri.
  */
 export function containerdConfig(paths: ContainerdPaths, input: ConfigInput): string {
   const cri = 'plugins."io.containerd.grpc.v1.cri"';
@@ -87,8 +87,8 @@ export function containerdConfig(paths: ContainerdPaths, input: ConfigInput): st
 }
 
 /**
- * hosts.toml for one registry name served by a mirror. `server` names the mirror too: containerd would otherwise ask
- * the real registry for what the mirror does not have.
+ * hosts.toml for a registry that a mirror serves. `server` also points to the mirror, so that containerd does not fall
+ * back to the real registry.
  */
 export function mirrorConfig(url: string): string {
   return `server = ${quoted(url)}\n[host.${quoted(url)}]\n  capabilities = ["pull", "resolve"]\n`;

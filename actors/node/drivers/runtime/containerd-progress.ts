@@ -1,13 +1,13 @@
-// How far a pull has come, from containerd's content service, since CRI does not tell. What is being fetched is known
-// by digest only; which digests belong to an image stands in its manifest, which containerd has labelled with the name
-// of the repository by then. A runtime without this service, or any other trouble, ends the looking and nothing else.
+// Reports image pull progress from containerd's content service, because CRI has none. Active downloads are identified
+// only by digest, so the image's digests are read from its manifest, which containerd has already labelled with the
+// repository. A missing service or any other error stops the polling and does not affect the pull.
 import { type ClientReadableStream, Metadata } from '@grpc/grpc-js';
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { PullProgress } from '../../ports/runtime.ts';
 import { CONTAINERD_NAMESPACE } from './cri-events.ts';
 import type { Wire } from './cri-shapes.ts';
 
-/** The calls of the content service, as grpc-js makes them from the loaded definitions. */
+/** The content service client that grpc-js generates from the loaded definitions. */
 export interface ContentCalls {
   list(request: Wire, metadata: Metadata, options: { deadline: number }): ClientReadableStream<Wire>;
   read(request: Wire, metadata: Metadata, options: { deadline: number }): ClientReadableStream<Wire>;
@@ -15,11 +15,11 @@ export interface ContentCalls {
 }
 
 export interface Watched {
-  /** `docker.io`, and `library/nginx`. */
+  /** The registry and the repository path, such as `docker.io` and `library/nginx`. */
   readonly registry: string;
   readonly path: string;
   readonly onProgress: (progress: PullProgress) => void;
-  /** Aborted when the pull has ended. */
+  /** Aborted when the pull finishes. */
   readonly signal: AbortSignal;
 }
 
@@ -27,10 +27,10 @@ const LOOK_MS = 250;
 const CALL_MS = 5_000;
 const LARGEST_MANIFEST_BYTES = 4 * 1024 * 1024;
 
-/** Sizes of what an image is made of, by digest. */
+/** The sizes of an image's config and layers, by digest. */
 type Parts = ReadonlyMap<string, number>;
 
-/** Tells of progress until the pull has ended. Never rejects. */
+/** Reports progress until the pull finishes. Never rejects. */
 export async function watchPull(calls: ContentCalls, clock: Clock, watched: Watched): Promise<void> {
   const { signal, onProgress } = watched;
   const manifests = new Map<string, Parts>();
@@ -42,7 +42,7 @@ export async function watchPull(calls: ContentCalls, clock: Clock, watched: Watc
       if (progress && !signal.aborted) onProgress(progress);
     }
   } catch {
-    // Progress is a courtesy; the pull itself tells what is wrong.
+    // Progress is best effort. The pull reports its own errors.
   }
 }
 
@@ -67,7 +67,7 @@ async function lookAt(
       }
     }
   }
-  // Of the manifests of this repository, the one something is being fetched of.
+  // Find the manifest of this repository that has a blob being downloaded.
   const parts = [...manifests.values()].find((each) =>
     [...each.keys()].some((digest) => fetching.has(digest)),
   );
@@ -113,7 +113,7 @@ function metadataOf(): Metadata {
   return metadata;
 }
 
-/** Text of a regular expression inside quotes. */
+/** Escapes text for a quoted regular expression. */
 function escaped(text: string): string {
   return text.replace(/[.+]/g, '[$&]');
 }

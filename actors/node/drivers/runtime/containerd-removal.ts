@@ -1,5 +1,5 @@
-// Takes a private containerd away with everything it made: pods, shims, mounts, control groups and files. Works from
-// any state, also when it was killed, and again after it was interrupted.
+// Removes a private containerd and everything it created: pods, shims, mounts, cgroups and files. Works from any state,
+// including after containerd was killed or an earlier removal was interrupted.
 import { readdir, readFile, rm, rmdir, stat } from 'node:fs/promises';
 import path from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
@@ -11,29 +11,29 @@ import { connectCri } from './cri.ts';
 import { unmountAll } from './mounts.ts';
 import { holdsWithin, killAndWait, shimsOf, withDescendants } from './processes.ts';
 
-/** How many pods are removed at the same time; more only wait for each other. */
+/** Pods removed concurrently. More parallelism only adds contention. */
 const REMOVALS_AT_ONCE = 4;
 const GONE_WITHIN_MS = 5_000;
-/** Made by the first private containerd of a machine; goes with the last, when nobody else has anything in it. */
+/** Created by the first private containerd on a machine, and removed with the last one if it is empty and unused. */
 const SHIM_FOLDER = '/run/containerd';
 
 export interface RemovalOptions {
   readonly clock: Clock;
-  /** The control group below which the node's pods have theirs, when it is the node's own. */
+  /** The parent cgroup of the node's pods. Set it only if the node owns that cgroup. */
   readonly cgroupRoot?: string;
   /** Keep containerd's root directory, which holds the images. */
   readonly keepImages?: boolean;
   readonly log?: (line: string) => void;
 }
 
-/** Removes all there is of the private containerd in `directory`, and the directory. Idempotent. */
+/** Removes the private containerd in `directory`, and the directory itself. Idempotent. */
 export async function removeContainerd(directory: string, options: RemovalOptions): Promise<void> {
   const paths = containerdPaths(path.resolve(directory));
   const groups = await removePods(paths, options);
   const pid = await runningContainerd(paths);
   if (pid !== undefined) await endProcess(paths, pid, options.clock);
   await killAndWait(withDescendants(shimsOf(paths.socket)), options.clock, GONE_WITHIN_MS);
-  // Those of our own namespace; those of containerd's vanished with its last process.
+  // Unmount in this process's namespace. The mounts in containerd's namespace disappeared with its last process.
   await unmountAll(paths.directory);
   if (options.cgroupRoot !== undefined) groups.push(options.cgroupRoot);
   for (const group of groups) {
@@ -50,8 +50,8 @@ export async function removeContainerd(directory: string, options: RemovalOption
 }
 
 /**
- * Removes the pods the ordinary way, which also gives their addresses and port rules back; returns their control
- * groups. For that a containerd that died is started once more. What it cannot do is left to what comes after.
+ * Removes the pods through CRI, which also releases their IPs and host port rules, and returns their cgroups. Restarts
+ * a dead containerd for this. Pods that fail here are force-removed by the later steps.
  */
 async function removePods(paths: ContainerdPaths, { clock, log }: RemovalOptions): Promise<string[]> {
   const groups: string[] = [];
@@ -86,7 +86,7 @@ async function removePod(runtime: Runtime, id: string): Promise<string | undefin
   return status?.cgroupParent;
 }
 
-/** In any process's namespace: removing the folder would take the mount away there. */
+/** Checks the mount namespaces of all processes, because removing the directory would unmount it there. */
 async function isMountedSomewhere(folder: string): Promise<boolean> {
   for (const name of await readdir('/proc')) {
     if (!/^\d+$/.test(name)) continue;

@@ -1,8 +1,9 @@
-// Starts, finds again and stops a private containerd for one node. It has its own root, state and socket, and a mount
-// namespace of its own, so that nothing it mounts is seen on the machine and everything vanishes with its last
-// process. Only the pods' volume directory propagates mounts in both directions. It outlives the agent:
-// an agent that comes back adopts it, and a containerd that died is started again in the mount namespace its living
-// shims hold, so that containers go on with the same processes. It never touches the machine's own containerd.
+// Starts, adopts and stops a node's private containerd, without touching the machine's own containerd. It has its own
+// root, state directory, socket and mount namespace, so its mounts are invisible on the machine and disappear with its
+// last process. Only the pods' volume directory propagates mounts in both directions.
+//
+// containerd outlives the agent, and a restarted agent adopts it. If containerd dies, it is restarted in the mount
+// namespace of its surviving shims, so that containers keep running.
 import { spawn } from 'node:child_process';
 import { chmod, mkdir, open, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
@@ -30,24 +31,26 @@ import {
 } from './processes.ts';
 import { runProgram } from './programs.ts';
 
-/** How long containerd may take until it answers; it takes about 0.3 s, and some seconds on a loaded machine. */
+/** Startup timeout. containerd needs about 0.3 s, or several seconds on a loaded machine. */
 const READY_WITHIN_MS = 10_000;
-/** How long it may take to end before it is killed. */
+/** Grace period between SIGTERM and SIGKILL. */
 const STOP_WITHIN_MS = 5_000;
-/** How often an adopted containerd, which is no child of ours, is looked at. */
+/** Polling interval for an adopted containerd, which is not a child of this process. */
 const WATCH_MS = 500;
-/** The kernel's limit on a socket's path, with the byte that ends it. */
+/** The kernel's limit on a socket path, including the terminating NUL. */
 const SOCKET_PATH_BYTES = 108;
 const LARGEST_LOG_BYTES = 16 * 1024 * 1024;
 const CNI_BIN_DIRS = ['/usr/lib/cni', '/opt/cni/bin', '/usr/libexec/cni'];
 
 /**
- * Runs as the first program in the new mount namespace. $1 is containerd, $2 its configuration, and the rest are the
- * mounts that must not propagate back to the machine. `--make-rslave /` would include the volume directory, and a
- * slave cannot become a peer again. A mount may have disappeared since it was listed.
- * `rshared`: bidirectional propagation works inside. crun refuses a version 1 machine on which the version 2 tree is
- * mounted too. Shims put their sockets below /run/containerd whatever they are told, so that gets a file system of
- * its own; the folder may vanish between the two steps, hence the second try.
+ * The first program in the new mount namespace. $1 is containerd, $2 is its configuration, and the remaining arguments
+ * are the mounts that must not propagate back to the machine.
+ * - Each mount is made a slave separately: `--make-rslave /` would include the volume directory, and a slave cannot
+ *   become a peer again. A mount may have disappeared since it was listed.
+ * - `rshared` enables bidirectional propagation inside the namespace.
+ * - crun rejects a cgroup v1 machine that also has the v2 hierarchy mounted.
+ * - Shims always put their sockets below /run/containerd, so it gets its own tmpfs. The directory can be removed
+ *   between mkdir and mount, so the step is retried.
  */
 const ENTER_SCRIPT = `set -e
 program=$1 config=$2
@@ -64,39 +67,39 @@ exec "$program" -c "$config"
 `;
 
 export interface ContainerdOptions {
-  /** Private directory; made when missing. Keep it short: a socket's path has at most 107 bytes. */
+  /** The private directory, created if missing. Keep it short: a socket path is limited to 107 bytes. */
   readonly directory: string;
   /** Where the agent writes the CNI configuration. */
   readonly cniConfDir: string;
-  /** A shared mount, by its real path, below which mounts made by containers propagate to the machine. */
+  /** The real path of a shared mount. Mounts that containers create below it propagate to the machine. */
   readonly volumesDirectory?: string;
-  /** Registry name, such as `docker.io` or `_default` for all, to the mirror's URL. */
+  /** Mirror URLs by registry name, such as `docker.io`, or `_default` for all registries. */
   readonly registryMirrors?: Readonly<Record<string, string>>;
   /** Default: `registry.k8s.io/pause:3.6`. */
   readonly sandboxImage?: string;
   readonly clock: Clock;
-  /** Told in sentences what is done. */
+  /** Receives progress messages. */
   readonly log?: (line: string) => void;
 }
 
 export interface Containerd {
   readonly socket: string;
   readonly pid: number;
-  /** True when it already ran. */
+  /** True if containerd was already running. */
   readonly adopted: boolean;
   /** The arguments that run `command` in containerd's mount namespace, where volumes must be mounted. */
   enter(command: readonly string[]): string[];
-  /** Ends containerd. Containers go on. */
+  /** Stops containerd. Containers keep running. */
   stop(): Promise<void>;
-  /** Lets go of it without ending it; `exited` may then never resolve. */
+  /** Stops monitoring containerd and leaves it running. `exited` may then never resolve. */
   release(): void;
-  /** Resolves when it has ended, for whatever reason. */
+  /** Resolves when containerd exits, for any reason. */
   readonly exited: Promise<void>;
 }
 
 /**
- * Makes sure that the private containerd of `directory` runs and answers.
- * Fails with `SETUP` when a program is missing, when not root, when a path is too long, or when it does not answer.
+ * Ensures that the private containerd of `directory` is running and responding. Fails with `SETUP` if a program is
+ * missing, the user is not root, a path is too long or containerd does not respond.
  */
 export async function startContainerd(options: ContainerdOptions): Promise<Containerd> {
   const paths = containerdPaths(path.resolve(options.directory));
@@ -116,7 +119,9 @@ export async function startContainerd(options: ContainerdOptions): Promise<Conta
   return launchContainerd(paths, options);
 }
 
-/** Starts it with the configuration that lies in its directory; the caller knows that it does not run. */
+/**
+ * Starts containerd with the existing configuration in its directory. The caller must ensure that it is not running.
+ */
 export async function launchContainerd(
   paths: ContainerdPaths,
   { clock, log, volumesDirectory }: Pick<ContainerdOptions, 'clock' | 'log' | 'volumesDirectory'>,
@@ -163,8 +168,8 @@ export async function launchContainerd(
 }
 
 /**
- * The process id of the containerd that runs for this directory, if one does. The file may be missing or old when an
- * agent was killed at a bad moment; the process table then tells.
+ * Returns the PID of this directory's containerd, if it is running. Falls back to the process table, because a killed
+ * agent can leave the PID file missing or stale.
  */
 export async function runningContainerd(paths: ContainerdPaths): Promise<number | undefined> {
   const text = await readFile(paths.pid, 'utf8').catch(() => '');
@@ -172,7 +177,7 @@ export async function runningContainerd(paths: ContainerdPaths): Promise<number 
   return pid > 0 && isContainerd(pid, paths.config) ? pid : findContainerd(paths.config);
 }
 
-/** Ends a containerd of ours: asks, waits, kills. */
+/** Terminates a private containerd with SIGTERM, and with SIGKILL after the grace period. */
 export async function endProcess(paths: ContainerdPaths, pid: number, clock: Clock): Promise<void> {
   const isGone = () => hasExited(paths, pid);
   for (const signal of ['SIGTERM', 'SIGKILL'] as const) {

@@ -1,17 +1,17 @@
-// What the calls of CRI have in common: how one is made, how long it may take, and what is no error.
+// Shared parts of CRI calls: the call signature, the deadlines, and the errors that count as success.
 
 import { runtimeErrorKind } from '../../ports/runtime.ts';
 import type { Wire } from './cri-shapes.ts';
 
-/** Bounds on the calls. A stop's grace and an exec's time come on top. */
+/** Deadlines of CRI calls. A stop's grace period and an exec's timeout are added to them. */
 export const DEADLINE_MS = {
-  /** Calls that only read. */
+  /** Read-only calls. */
   read: 30_000,
-  /** Calls that make, start, stop or remove; many at once on a loaded machine take seconds each. */
+  /** Calls that create, start, stop or remove. Each can take seconds when many run on a loaded machine. */
   work: 120_000,
-  /** A sandbox waits for its network too. */
+  /** Creating a sandbox includes its network setup. */
   sandbox: 240_000,
-  /** Large images over slow lines. */
+  /** Allows for large images on slow links. */
   pull: 3_600_000,
 } as const;
 
@@ -19,11 +19,11 @@ export type Call = (name: string, request: Wire, bound?: CallBound) => Promise<W
 
 export interface CallBound {
   readonly deadlineMs?: number;
-  /** Texts that must not appear in an error. */
+  /** Strings to redact from errors. */
   readonly secrets?: readonly string[];
 }
 
-/** Removing and stopping what is not there has succeeded. */
+/** Treats a not-found error as success, which makes stop and remove calls idempotent. */
 export async function ifThere(done: Promise<unknown>): Promise<void> {
   try {
     await done;

@@ -1,9 +1,9 @@
-// Turns gRPC failures of a CRI runtime into TroupeErrors of code `RUNTIME`. Runtimes give most causes as text only, so
-// the texts are read here and nowhere else. No credential may leave through an error: what looks like one is cut out.
+// Converts gRPC failures of a CRI runtime to TroupeErrors with the code `RUNTIME`. Runtimes report most causes only as
+// text, and only this file parses that text. Anything that looks like a credential is redacted.
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { RuntimeErrorDetails, RuntimeErrorKind } from '../../ports/runtime.ts';
 
-/** What grpc-js rejects with. */
+/** The error type of grpc-js. */
 export interface GrpcFailure {
   readonly code?: number;
   readonly details?: string;
@@ -26,10 +26,10 @@ const DISK_FULL = /no space left on device|disk quota exceeded/i;
 const WRONG_STATE = /is in CONTAINER_\w+ state|sandbox container .* is not running/;
 const LONGEST_TEXT = 2_048;
 
-/** Calls whose "not found" speaks of an image. */
+/** Calls for which "not found" refers to an image. */
 const IMAGE_CALLS = new Set(['PullImage', 'ImageStatus', 'RemoveImage']);
 
-/** The typed error for a failed call. `secrets` are texts that must not appear in it. */
+/** Builds the typed error for a failed call, with `secrets` redacted. */
 export function runtimeError(
   call: string,
   failure: GrpcFailure,
@@ -59,7 +59,7 @@ function isAboutImage(call: string, text: string): boolean {
   return IMAGE_CALLS.has(call) || (call === 'CreateContainer' && /image/i.test(text));
 }
 
-/** Cuts known secrets, credentials and query strings of URLs, and gRPC's own prefixes out of `text`. */
+/** Removes known secrets, credentials, URL query strings and gRPC's prefixes from `text`. */
 export function cleaned(text: string, secrets: readonly string[] = []): string {
   let result = text.replaceAll(/rpc error: code = \w+ desc = /g, '');
   for (const secret of secrets) if (secret.length > 0) result = result.replaceAll(secret, '[hidden]');

@@ -1,21 +1,21 @@
-// The stream of what happens in a runtime, kept up over restarts of the runtime. containerd's own event service is
-// asked first, since it is the same from 1.6 to 2.x, tells of out-of-memory kills, and lets us prove that the
-// subscription stands: an event of our own is published until it comes back. Runtimes that are not containerd get
-// CRI's GetContainerEvents. When neither is served, `resync` comes every few seconds, so that the agent still learns.
+// The runtime's event stream, which reconnects when the runtime restarts. It prefers containerd's event service, which
+// is the same from 1.6 to 2.x, reports OOM kills and allows confirming the subscription: a probe event is published
+// until it is received. Other runtimes use CRI's GetContainerEvents. If neither is implemented, the stream yields
+// `resync` every few seconds, so that the agent polls.
 import { type ClientReadableStream, Metadata } from '@grpc/grpc-js';
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { RuntimeEvent } from '../../ports/runtime.ts';
 import { GRPC, type GrpcFailure } from './cri-errors.ts';
 import { msOfNanos, type Wire } from './cri-shapes.ts';
 
-/** First and longest wait before connecting anew. */
+/** Initial and maximum reconnect delay. */
 const RECONNECT_MS = { first: 100, longest: 5_000 } as const;
-/** How often the proof of the subscription is published until it comes back. */
+/** Interval for publishing the probe event until the subscription is confirmed. */
 const PROOF_MS = 50;
-/** How long a stream without proof must stand without an error to be believed. */
+/** A stream that cannot be confirmed counts as established after this time without an error. */
 const SETTLE_MS = 500;
 
-/** Where containerd keeps what CRI made. */
+/** The containerd namespace of CRI objects. */
 export const CONTAINERD_NAMESPACE = 'k8s.io';
 const PROOF_TOPIC = '/troupe/listening';
 const FILTERS = [
@@ -23,7 +23,7 @@ const FILTERS = [
   `namespace==${CONTAINERD_NAMESPACE},topic=="${PROOF_TOPIC}"`,
 ];
 
-/** The streaming calls, as grpc-js makes them from the loaded definitions. */
+/** The streaming calls that grpc-js generates from the loaded definitions. */
 export interface EventCalls {
   subscribe(request: Wire, metadata: Metadata): ClientReadableStream<Wire>;
   publish(request: Wire, metadata: Metadata): void;
@@ -32,7 +32,7 @@ export interface EventCalls {
   decode(message: 'TaskStart' | 'TaskExit' | 'TaskOOM', bytes: Uint8Array): Wire;
 }
 
-/** Yields events until `signal` is aborted. A `resync` stands at the head of each connection. */
+/** Yields events until `signal` is aborted. Each connection starts with a `resync`. */
 export async function* runtimeEvents(
   calls: EventCalls,
   clock: Clock,
@@ -71,7 +71,7 @@ async function* containerdEvents(
   try {
     for await (const envelope of messagesOf(stream, signal)) {
       if (!isProven) {
-        // Whatever comes first proves that the subscription stands.
+        // Any first message confirms the subscription.
         isProven = true;
         proof.stop();
         yield { type: 'resync' };
@@ -106,7 +106,7 @@ function fromEnvelope(calls: EventCalls, envelope: Wire): RuntimeEvent | undefin
       return { type: 'oom', id: calls.decode('TaskOOM', bytes).containerId, at };
     case '/tasks/exit': {
       const exit = calls.decode('TaskExit', bytes);
-      // An exec that ended has an id of its own.
+      // Ignore the exit of an exec process, which has its own ID.
       if (exit.id !== exit.containerId) return undefined;
       return {
         type: 'exited',
@@ -129,9 +129,9 @@ async function* criEvents(
   try {
     const messages = messagesOf(stream, signal);
     let next = messages.next();
-    // Whoever leaves at the resync never looks at it.
+    // Avoid an unhandled rejection if the consumer stops at the resync.
     next.catch(() => {});
-    // CRI has no way to prove that the stream stands; one that is refused fails well within this time.
+    // CRI cannot confirm a subscription, but a rejected stream fails well within this time.
     await Promise.race([clock.sleep(SETTLE_MS, signal), next]);
     yield { type: 'resync' };
     for (let item = await next; !item.done; item = await next) {
@@ -153,7 +153,7 @@ function fromCri(wire: Wire): RuntimeEvent | undefined {
   return { type: 'exited', id, at, exitCode: status?.exitCode };
 }
 
-/** The stream's messages; ends when the stream does or `signal` is aborted, throws when the stream fails. */
+/** Yields the stream's messages until it ends or `signal` is aborted. Throws if the stream fails. */
 async function* messagesOf(stream: ClientReadableStream<Wire>, signal: AbortSignal): AsyncGenerator<Wire> {
   const cancel = () => stream.cancel();
   signal.addEventListener('abort', cancel, { once: true });

@@ -1,4 +1,4 @@
-// The calls of the runtime port that are about images.
+// The image calls of the CRI adapter.
 import type { Clock } from '../../../../messaging/ports.ts';
 import { parseImageName } from '../../../../schemas/pod/image-name.ts';
 import type { RegistryAuth, Runtime } from '../../ports/runtime.ts';
@@ -45,7 +45,7 @@ export function imageCalls(call: Call, content: ContentCalls, clock: Clock): Pic
   };
 }
 
-/** Every form in which a runtime might quote a credential. */
+/** Returns every encoding in which a runtime might include the credentials in an error. */
 function secretsOf(auth: RegistryAuth | undefined): string[] {
   const { username = '', password, auth: basic, identityToken, registryToken } = auth ?? {};
   const encoded = password && Buffer.from(`${username}:${password}`).toString('base64');

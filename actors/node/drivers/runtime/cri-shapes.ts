@@ -1,5 +1,5 @@
-// Maps between the port's shapes and CRI's messages as the loader gives them (camelCase, enums as names, 64-bit whole
-// numbers as numbers). Knows nothing of calls and errors.
+// Converts between the runtime port's types and CRI messages as the proto loader represents them: camelCase fields,
+// enums as names and 64-bit integers as numbers.
 import type { Untyped } from '../../../../schemas/any.ts';
 import type {
   Container,
@@ -22,7 +22,7 @@ import type {
   SeccompProfile,
 } from '../../ports/runtime.ts';
 
-/** A decoded message. The loader fills in defaults, so fields are there unless they are messages. */
+/** A decoded message. The loader fills in defaults, so only nested messages can be absent. */
 export type Wire = Record<string, Untyped>;
 
 const NANOS_PER_MS = 1_000_000;
@@ -130,7 +130,7 @@ function securityToWire(security: ContainerSecurity, namespaces: NamespaceModes 
   };
 }
 
-/** CRI's own default would share the process namespace, so all three are always sent. */
+/** Always sends all three modes, because CRI's default would share the PID namespace. */
 function namespacesToWire(modes: NamespaceModes = {}): Wire {
   return {
     network: NETWORK_MODE[modes.network ?? 'pod'],
@@ -188,7 +188,7 @@ export function sandboxFromWire(wire: Wire): Sandbox {
   };
 }
 
-/** `info` is the verbose part: JSON whose shape each runtime chooses, so nothing of it is relied on to be there. */
+/** `info` is the verbose status. Its JSON differs between runtimes, so every field is treated as optional. */
 export function sandboxStatusFromWire(wire: Wire, info: Wire): SandboxStatus {
   const verbose = parsed(info.info);
   const namespaces: Wire[] = verbose.runtimeSpec?.linux?.namespaces ?? [];
@@ -203,7 +203,10 @@ export function sandboxStatusFromWire(wire: Wire, info: Wire): SandboxStatus {
   };
 }
 
-/** `/parent/id` in the OCI specification of what runs; systemd's form has colons and is left alone. */
+/**
+ * Extracts the parent from a `/parent/id` cgroup path in the OCI spec. Returns undefined for systemd's colon-separated
+ * form.
+ */
 function parentOf(cgroupsPath: unknown): string | undefined {
   if (typeof cgroupsPath !== 'string' || cgroupsPath.includes(':')) return undefined;
   const parent = cgroupsPath.slice(0, cgroupsPath.lastIndexOf('/'));
@@ -265,7 +268,7 @@ export function statsFromWire(wire: Wire): ContainerStats {
   };
 }
 
-/** `sandboxImage`: the name of the image that sandboxes are made of, which older runtimes do not mark. */
+/** `sandboxImage` is the name of the pause image, which older runtimes do not mark as pinned. */
 export function imageFromWire(wire: Wire, sandboxImage?: string): Image {
   return {
     id: wire.id,
@@ -278,7 +281,7 @@ export function imageFromWire(wire: Wire, sandboxImage?: string): Image {
   };
 }
 
-/** containerd tells its configuration with its status. */
+/** containerd includes its configuration in the verbose status. */
 export function sandboxImageFromWire(info: Wire): string | undefined {
   const { sandboxImage } = parsed(info.config);
   return typeof sandboxImage === 'string' ? sandboxImage : undefined;

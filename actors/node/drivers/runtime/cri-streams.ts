@@ -1,5 +1,5 @@
-// The streams of a CRI runtime: a command, an attached container, a forwarded port, each over a SPDY connection of its
-// own to the runtime's streaming server. Speaks the subprotocols `v4.channel.k8s.io` and `portforward.k8s.io`.
+// The CRI streams for exec, attach and port forwarding. Each uses its own SPDY connection to the runtime's streaming
+// server, with the subprotocol `v4.channel.k8s.io` or `portforward.k8s.io`.
 
 import type { SpdyConnection } from '../../../../messaging/spdy/connection.ts';
 import type { SpdyStream } from '../../../../messaging/spdy/stream.ts';
@@ -16,7 +16,7 @@ import { upgrade } from './spdy-upgrade.ts';
 
 const LONGEST_STATUS = 64 * 1024;
 
-/** What was asked for decides which streams the server waits for. */
+/** The server waits for exactly the streams that the request enabled. */
 type Wanted = Pick<ExecRequest, 'stdin' | 'stdout' | 'stderr' | 'tty'>;
 
 export async function openProcess(call: string, url: string, wanted: Wanted): Promise<Process> {
@@ -88,7 +88,7 @@ interface StatusText {
   readonly details?: { readonly causes?: readonly { reason?: unknown; message?: unknown }[] };
 }
 
-/** Errors: `RUNTIME` with the runtime's words when it is no exit code. */
+/** Parses the exit code from a status. Errors: `RUNTIME` with the runtime's message if the status has no exit code. */
 export function exitCodeOf(call: string, text: string): number {
   let status: StatusText;
   try {

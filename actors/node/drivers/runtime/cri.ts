@@ -1,6 +1,5 @@
-// The real side of the runtime port: CRI v1 over gRPC on a unix socket. One call of the port is one call of CRI, with a
-// deadline and without retries; the agent decides what a failure means. Shapes, errors and events are in the files
-// beside this one.
+// The real adapter for the runtime port: CRI v1 over gRPC on a Unix socket. Each port call maps to a CRI call with a
+// deadline and no retries; the agent handles failures. The neighbouring files convert types, errors and events.
 
 import { promisify } from 'node:util';
 import { type Client, credentials, loadPackageDefinition, type Metadata } from '@grpc/grpc-js';
@@ -56,7 +55,7 @@ export function connectCri(options: CriOptions): Runtime {
   };
 }
 
-/** Asks a runtime for its cgroup driver. Errors: `SETUP` if it does not answer. */
+/** Queries a runtime's cgroup driver. Errors: `SETUP` if the runtime does not respond. */
 export async function cgroupDriverOf({ socket, clock }: CriOptions): Promise<'systemd' | 'cgroupfs'> {
   const stubs = openStubs(socket);
   const call = callOn(stubs, clock);
@@ -186,7 +185,7 @@ function streamCalls(
   return {
     async execSync(id, command, timeoutSeconds) {
       const request = { containerId: id, cmd: command, timeout: timeoutSeconds };
-      // The runtime's own time-out must come first: its answer says more than a passed deadline.
+      // Let the runtime's own timeout expire first, because its error is more informative than a gRPC deadline.
       const deadlineMs = DEADLINE_MS.read + timeoutSeconds * 1_000;
       const answer = await execs.aside(id, command, () => call('ExecSync', request, { deadlineMs }));
       return { stdout: answer.stdout, stderr: answer.stderr, exitCode: answer.exitCode };
@@ -282,5 +281,5 @@ function openStubs(socket: string): Stubs {
   };
 }
 
-/** A proof that is not taken is sent again. */
+/** A failed probe event needs no handling, since it is published again. */
 function ignoreFailure(): void {}

@@ -1,7 +1,7 @@
-// The processes that commands run by `exec` become, so that they can be ended: a CRI runtime lets a command go on when
-// its streams are closed, and has no call that ends it. A command's process is a new one in the container's control
-// group whose parent is the container's own parent, the shim. It is looked for from before the command starts, one
-// command of a container after the other, since two of them may look alike.
+// Tracks the processes of `exec` commands so that they can be terminated. A CRI runtime leaves a command running when
+// its streams close, and has no call to stop it. The command's process is the new one in the container's cgroup whose
+// parent is the shim. The processes are listed before the command starts, and the lookups for one container run in
+// sequence, because two commands can be identical.
 
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -12,16 +12,16 @@ import type { Process } from '../../ports/runtime.ts';
 import { CGROUP_ROOT } from './cgroups.ts';
 import { commandLine, holdsWithin, signalProcess, withDescendants } from './processes.ts';
 
-/** A command appears in less than 0.1 s, on a loaded machine in a few seconds. */
+/** A command's process appears within 0.1 s, or within a few seconds on a loaded machine. */
 const FOUND_WITHIN_MS = 10_000;
-/** What looks like the command although it is called otherwise is taken for it when it stays so long. */
+/** A single new process with a different command line counts as the command after it has existed this long. */
 const LIKELY_MS = 200;
-/** From the hang-up, which a shell passes on, to the end. */
+/** Delay between SIGHUP, which a shell forwards to its children, and SIGKILL. */
 const HANG_UP_MS = 500;
 
 interface ProcessMark {
   readonly pid: number;
-  /** Tells a process from a later one of the same id. */
+  /** Distinguishes the process from a later one with the same PID. */
   readonly startedAt: string;
 }
 
@@ -35,8 +35,8 @@ export class ExecProcesses {
   }
 
   /**
-   * Starts a command with `start`; closing what it returns ends the command with all it has started. `initPid`: the
-   * container's first process.
+   * Starts a command with `start`. Closing the returned process terminates the command and its descendants. `initPid`
+   * is the container's init process.
    */
   async run(
     container: { readonly id: string; readonly initPid: number },
@@ -65,7 +65,7 @@ export class ExecProcesses {
     return { ...process, close };
   }
 
-  /** `over` settles when there is nothing more to find. */
+  /** Finds the command's process. `exited` resolves when the command has exited. */
   private async find(
     { id, initPid }: { readonly id: string; readonly initPid: number },
     known: ReadonlySet<number>,
@@ -83,7 +83,7 @@ export class ExecProcesses {
       const fresh = rootsOf(initPid).filter(({ pid }) => !known.has(pid) && !isRuntime(commandLine(pid)));
       found = fresh.find(({ pid }) => runs(commandLine(pid), command));
       const others = fresh.filter(({ pid }) => !this.isAside(id, commandLine(pid)));
-      // A shell may have become another program already.
+      // A shell may already have replaced itself with another program.
       const only = others.length === 1 ? others[0] : undefined;
       if (only?.pid !== likely?.pid) likelySince = this.clock.monotonic();
       likely = only;
@@ -93,7 +93,7 @@ export class ExecProcesses {
     return found ?? (isOver ? undefined : likely);
   }
 
-  /** While `work` is under way, what runs this command is not one of those that are watched. */
+  /** Runs `work`, and meanwhile excludes processes with this command from the candidates for tracking. */
   async aside<T>(id: string, command: readonly string[], work: () => Promise<T>): Promise<T> {
     const commands = this.asides.get(id) ?? new Set();
     this.asides.set(id, commands.add(command));
@@ -118,13 +118,13 @@ export class ExecProcesses {
   }
 }
 
-/** The runtime itself, on its way to becoming the command. */
+/** Whether the process is the OCI runtime, before it executes the command. */
 function isRuntime(line: readonly string[]): boolean {
   const program = path.basename(line[0] ?? '');
   return line.length === 0 || line.includes('--process') || /^(crun|runc)\b/.test(program);
 }
 
-/** Resolves when the command has ended by itself, and never when only its streams were closed. */
+/** Resolves when the command exits. Never resolves if only its streams were closed. */
 async function endOf(process: Process, closing: AbortSignal): Promise<void> {
   try {
     await process.exited;
@@ -133,7 +133,7 @@ async function endOf(process: Process, closing: AbortSignal): Promise<void> {
   }
 }
 
-/** True when this command line is the command, also when a script's interpreter stands before it. */
+/** Whether the command line runs this command, possibly through a script interpreter. */
 function runs(line: readonly string[], command: readonly string[]): boolean {
   if (line.length < command.length) return false;
   const tail = line.slice(line.length - command.length);
@@ -142,7 +142,7 @@ function runs(line: readonly string[], command: readonly string[]): boolean {
   return tail[0] === program || path.basename(tail[0] ?? '') === path.basename(program);
 }
 
-/** What the shim has started in the container's control group, the first process included. */
+/** Returns the shim's children in the container's cgroup, including the init process. */
 function rootsOf(initPid: number): ProcessMark[] {
   const shim = statOf(initPid)?.parent;
   if (shim === undefined) return [];
@@ -152,7 +152,7 @@ function rootsOf(initPid: number): ProcessMark[] {
   });
 }
 
-/** The processes in the control group of a process; the same in every tree, so that one is enough. */
+/** Returns the PIDs in a process's cgroup. They are the same in every hierarchy, so one is read. */
 function groupOf(pid: number): number[] {
   for (const line of read(`/proc/${pid}/cgroup`).split('\n')) {
     const [, controllers, group] = /^\d+:([^:]*):(\/.*)$/.exec(line) ?? [];

@@ -1,14 +1,14 @@
-// Sandboxes that a containerd of ours can no longer stop. On a machine so loaded that a task takes longer to be deleted
-// than containerd waits, the OCI runtime forgets the task while containerd goes on believing in it: from then on each
-// attempt to stop the sandbox fails, for ever. With the end of the sandbox's shim containerd looks anew, and the
-// next attempt succeeds. Only what is being stopped anyway is ended here, and only below our own containerd.
+// Recovers sandboxes that the private containerd can no longer stop. On an overloaded machine, deleting a task can
+// outlast containerd's timeout. The OCI runtime then has no such task while containerd still tracks it, and every later
+// stop fails. Killing the sandbox's shim makes containerd refresh its state, so the next attempt succeeds. This applies
+// only to sandboxes that are being stopped, and only to the private containerd.
 import type { Runtime } from '../../ports/runtime.ts';
 import { shimsOf, shimTask, signalProcess, withDescendants } from './processes.ts';
 
-/** As crun and runc say that they know no such task. */
+/** The errors of crun and runc for an unknown task. */
 const FORGOTTEN = /error opening file `[^`]*\/status`: No such file or directory|container does not exist/;
 
-/** The same runtime, whose next attempt succeeds where the last one met a sandbox that was forgotten. */
+/** Wraps a runtime so that a stop that fails with an unknown task kills the shim, and the retry succeeds. */
 export function endingLostSandboxes(runtime: Runtime, socket: string): Runtime {
   return {
     ...runtime,
@@ -20,7 +20,7 @@ export function endingLostSandboxes(runtime: Runtime, socket: string): Runtime {
   };
 }
 
-/** The shim with all that runs below it, which nobody else can end any more. */
+/** Kills the shim and its descendants, which containerd can no longer stop. */
 function endSandbox(socket: string, id: string): void {
   const shims = shimsOf(socket).filter((pid) => shimTask(pid) === id);
   for (const pid of withDescendants(shims)) signalProcess(pid, 'SIGKILL');

@@ -1,10 +1,10 @@
-// The Cgroups port's twin: remembers bounds, holds nobody to them; others say how many processes there are.
+// In-memory Cgroups adapter: stores limits without enforcing them. The caller sets the process counts.
 import type { CgroupBounds, Cgroups } from '../../ports/machine.ts';
 import { groupPath } from './cgroup-path.ts';
 
 export class MemoryCgroups implements Cgroups {
   private readonly groups = new Map<string, CgroupBounds>();
-  /** By group; one that is not named has none. */
+  /** Process counts by cgroup. The default is 0. */
   readonly processes = new Map<string, number>();
 
   async bound(group: string, bounds: CgroupBounds): Promise<void> {

@@ -1,9 +1,9 @@
-// Mounts of this machine: what is mounted below a directory, mounting, unmounting. Talks to mount(8) and umount(8)
-// with lists of arguments, and believes only the kernel's table.
+// Lists, creates and removes mounts on this machine. Runs mount(8) and umount(8) without a shell, and takes the state
+// only from the kernel's mount table.
 import { readFile, realpath, rm } from 'node:fs/promises';
 import { runProgram } from './programs.ts';
 
-/** Mount points at or below the directory, outermost first, as a process sees them. */
+/** Mount points at or below the directory in a process's mount namespace, outermost first. */
 export async function mountsBelow(directory: string, pid: number | 'self' = 'self'): Promise<string[]> {
   const table = await readFile(`/proc/${pid}/mountinfo`, 'utf8');
   return table
@@ -30,7 +30,7 @@ export async function isMounted(point: string): Promise<boolean> {
   return (await mountsBelow(point)).includes(point);
 }
 
-/** Whether the files of a device are mounted anywhere. */
+/** Whether a device's file system is mounted anywhere. */
 export async function isMountedFrom(device: string): Promise<boolean> {
   const table = await readFile('/proc/self/mountinfo', 'utf8');
   return table.split('\n').some((line) => line.split(' - ')[1]?.split(' ')[1] === device);
@@ -41,7 +41,7 @@ export async function mount(...args: readonly string[]): Promise<void> {
   if (exitCode !== 0) throw new Error(`mount failed: ${stderr.trim() || `exit code ${exitCode}`}`);
 }
 
-/** Unmounts this one in good order; throws when somebody uses it. Nothing happens when nothing is mounted there. */
+/** Unmounts one mount point, and throws if it is busy. Does nothing if it is not mounted. */
 export async function unmount(point: string): Promise<void> {
   while (await isMounted(point)) {
     const { exitCode, stderr } = await runProgram('umount', ['--no-canonicalize', point]);
@@ -49,7 +49,10 @@ export async function unmount(point: string): Promise<void> {
   }
 }
 
-/** Unmounts all at or below the directory, deepest first; throws when one stays. What is in use goes with its user. */
+/**
+ * Lazily unmounts everything at or below the directory, deepest first, so a busy mount is released with its last user.
+ * Throws if a mount remains.
+ */
 export async function unmountAll(directory: string): Promise<void> {
   const points = await mountsBelow(directory);
   if (points.length === 0) return;
@@ -70,7 +73,7 @@ export async function removeUnmounted(path: string): Promise<void> {
   await rm(path, { recursive: true, force: true });
 }
 
-/** The kernel writes blanks and backslashes in paths as octal numbers. */
+/** The kernel escapes whitespace and backslashes in paths as octal. */
 function unescaped(text: string): string {
   return text.replaceAll(/\\([0-7]{3})/g, (_, digits: string) =>
     String.fromCharCode(Number.parseInt(digits, 8)),

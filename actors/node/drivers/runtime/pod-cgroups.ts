@@ -1,5 +1,5 @@
-// The real side of the Cgroups port: makes a pod's group and writes its bounds, on version 1 (a tree for each
-// controller) and version 2 (one tree). The files' names and units are the kernel's. Moves no process.
+// The real Cgroups adapter: creates a pod's cgroup and writes its limits, on cgroup v1 (one hierarchy per controller)
+// or v2 (unified). It uses the kernel's file names and units, and moves no processes.
 import { mkdir, readFile, stat, writeFile } from 'node:fs/promises';
 import path from 'node:path';
 import { TroupeError } from '../../../../schemas/errors.ts';
@@ -10,10 +10,10 @@ import { CGROUP_ROOT, removeCgroup } from './cgroups.ts';
 export const PERIOD_MICROS = 100_000;
 const CONTROLLERS = ['cpu', 'memory', 'pids'] as const;
 type Controller = (typeof CONTROLLERS)[number];
-/** Version 1 says "no limit" with the largest number of pages that fits. */
+/** cgroup v1 reports "no limit" as a huge page-aligned number, above this value. */
 const UNBOUNDED_BYTES = 2 ** 62;
 
-/** `root`: where control groups are mounted; only specs hand in another. */
+/** `root` is the cgroup mount point. Only specs override it. */
 export function podCgroups(root = CGROUP_ROOT): Cgroups {
   return {
     async bound(group, bounds) {
@@ -65,7 +65,7 @@ async function boundUnified(root: string, inside: string, bounds: CgroupBounds):
   for (const controller of CONTROLLERS) if (!usable.includes(controller)) checkUnneeded(controller, bounds);
   const folder = path.join(root, inside);
   await mkdir(folder, { recursive: true });
-  // A controller works in a group only when every group above hands it down.
+  // A controller is available in a cgroup only if every ancestor enables it for its subtree.
   const names = inside.split('/').slice(1, -1);
   for (let depth = 0; depth <= names.length; depth += 1) {
     const above = path.join(root, ...names.slice(0, depth), 'cgroup.subtree_control');
@@ -105,7 +105,7 @@ async function unifiedBounds(folder: string): Promise<CgroupBounds | undefined> 
   };
 }
 
-/** Shares of 2 to 262,144 as weights of 1 to 10,000, as every runtime does. */
+/** Maps CPU shares (2 to 262,144) to weights (1 to 10,000), with the formula that runtimes use. */
 export function weightOf(shares: number): number {
   return 1 + Math.floor(((shares - 2) * 9_999) / 262_142);
 }

@@ -1,16 +1,16 @@
-// Reads the process table, to find again what outlived an agent: a private containerd and its shims. A process counts
-// only when its command line names our own files, since process ids are used again.
+// Reads the process table to find a private containerd and its shims after an agent restart. Because PIDs are reused, a
+// process matches only if its command line names this node's files.
 import { readdirSync, readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import { access, constants } from 'node:fs/promises';
 import path from 'node:path';
 import type { Clock } from '../../../../messaging/ports.ts';
 import { isRunning, statOf } from '../../../../messaging/system/process-state.ts';
 
-/** The kernel's flag of a socket that accepts connections. */
+/** The flag of a listening socket in /proc/net/unix. */
 const LISTENS = '00010000';
 const SYSTEM_FOLDERS = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin'];
 
-/** PATH with the folders of system programs, which a user's PATH may lack. */
+/** Returns PATH plus the system directories that a user's PATH may lack. */
 export function systemPath(): string {
   const own = (process.env.PATH ?? '').split(':').filter((folder) => folder.startsWith('/'));
   return [...new Set([...own, ...SYSTEM_FOLDERS])].join(':');
@@ -24,13 +24,13 @@ export async function findProgram(name: string): Promise<string | undefined> {
       await access(candidate, constants.X_OK);
       return candidate;
     } catch {
-      // The next folder may have it.
+      // Try the next directory.
     }
   }
   return undefined;
 }
 
-/** The arguments of a living process; empty when there is none, or when it is a zombie. */
+/** Returns the arguments of a process, or an empty list if it does not exist or is a zombie. */
 export function commandLine(pid: number): string[] {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').slice(0, -1);
@@ -45,7 +45,7 @@ export function isContainerd(pid: number, configPath: string): boolean {
   return program !== undefined && path.basename(program) === 'containerd' && rest.includes(configPath);
 }
 
-/** The containerd that was started with this configuration. */
+/** Returns the PID of the containerd that was started with this configuration. */
 export function findContainerd(configPath: string): number | undefined {
   return allProcesses().find((pid) => isContainerd(pid, configPath));
 }
@@ -59,13 +59,13 @@ export function shimsOf(socket: string): number[] {
   });
 }
 
-/** The task that a shim was started for: the id of its sandbox. */
+/** Returns the task ID of a shim, which is the ID of its sandbox. */
 export function shimTask(pid: number): string | undefined {
   const words = commandLine(pid);
   return words.includes('-id') ? words[words.indexOf('-id') + 1] : undefined;
 }
 
-/** The given processes and everything below them. A shim adopts what its containers leave behind. */
+/** Returns the given processes and their descendants. A shim is the subreaper of its containers' orphans. */
 export function withDescendants(roots: readonly number[]): number[] {
   const children = new Map<number, number[]>();
   for (const pid of allProcesses()) {
@@ -82,7 +82,7 @@ export function withDescendants(roots: readonly number[]): number[] {
   return [...found];
 }
 
-/** Sends a signal; a process that is gone is no error. */
+/** Sends a signal, and ignores a process that has already exited. */
 export function signalProcess(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
@@ -91,7 +91,7 @@ export function signalProcess(pid: number, signal: NodeJS.Signals): void {
   }
 }
 
-/** Waits until `condition` holds; false when it did not within `withinMs`. */
+/** Polls until `condition` is true. Returns false after `withinMs`. */
 export async function holdsWithin(
   clock: Clock,
   withinMs: number,
@@ -111,7 +111,7 @@ export function killAndWait(pids: readonly number[], clock: Clock, withinMs: num
   return holdsWithin(clock, withinMs, () => !pids.some(isRunning));
 }
 
-/** The process that listens on a Unix socket of this machine; undefined when it cannot be told. */
+/** Returns the PID that listens on a Unix socket, or undefined if it cannot be determined. */
 export function listenerOf(socket: string): number | undefined {
   const rows = readFileSync('/proc/net/unix', 'utf8')
     .split('\n')

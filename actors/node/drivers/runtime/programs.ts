@@ -1,4 +1,4 @@
-// Runs one of the machine's programs to its end, with arguments as a list, never through a shell.
+// Runs a program to completion, with an argument list and without a shell.
 import { execFile } from 'node:child_process';
 import { systemPath } from './processes.ts';
 
@@ -11,7 +11,7 @@ export interface ProgramResult {
 const RUN_WITHIN_MS = 30_000;
 const LARGEST_OUTPUT_BYTES = 64 * 1024 * 1024;
 
-/** Never rejects: a program that cannot be run has exit code 127, one that was killed 137. */
+/** Never rejects. The exit code is 127 if the program is not found, and 137 if it was killed. */
 export function runProgram(
   program: string,
   args: readonly string[],

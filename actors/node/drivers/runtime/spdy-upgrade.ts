@@ -1,13 +1,15 @@
-// Turns the URL that a container runtime gives for a stream into a SPDY connection. The URL works once, and only for
-// whoever reaches the runtime's own address; it is a credential and never appears in an error.
+// Upgrades a container runtime's streaming URL to a SPDY connection. The URL is single-use and reachable only at the
+// runtime's own address. It is a credential, so it never appears in an error.
 import { request } from 'node:http';
 import { SpdyConnection } from '../../../../messaging/spdy/connection.ts';
 
-/** The runtime is on this machine and answers from memory. */
+/** Short, because the runtime is local and responds from memory. */
 const UPGRADE_WITHIN_MS = 10_000;
 const LONGEST_ANSWER = 1_024;
 
-/** `protocol`: such as `v4.channel.k8s.io`. Rejects with an Error that says what the server said. */
+/**
+ * `protocol` is a subprotocol such as `v4.channel.k8s.io`. Rejects with an Error that includes the server's response.
+ */
 export function upgrade(url: string, protocol: string, signal?: AbortSignal): Promise<SpdyConnection> {
   return new Promise((resolve, reject) => {
     const asked = request(url, {

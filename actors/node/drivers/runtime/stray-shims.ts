@@ -1,6 +1,6 @@
-// Shims that serve nobody. A containerd that could not wait for a task to be deleted forgets its shim, too, which then
-// lives on for ever. A shim of our own containerd is ended when no sandbox bears its name at two looks that
-// lie apart: while a sandbox is being made its shim is there before it is listed.
+// Kills orphaned shims. When deleting a task times out, containerd also loses track of its shim, which then runs
+// forever. A shim of the private containerd is killed if it has no sandbox in two consecutive checks. One check is not
+// enough, because a shim starts before its sandbox is listed.
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { Runtime } from '../../ports/runtime.ts';
 import { shimsOf, shimTask, signalProcess, withDescendants } from './processes.ts';
@@ -16,7 +16,7 @@ export interface StrayShimsOptions {
   readonly lookMs?: number;
 }
 
-/** Looks until `signal` is aborted. */
+/** Checks periodically until `signal` is aborted. */
 export async function endStrayShims(options: StrayShimsOptions): Promise<void> {
   const { runtime, socket, clock, signal, log, lookMs = STRAY_LOOK_MS } = options;
   let suspected: ReadonlySet<number> = new Set();
@@ -25,7 +25,7 @@ export async function endStrayShims(options: StrayShimsOptions): Promise<void> {
     if (signal.aborted) return;
     const before = shimsOf(socket);
     const sandboxes = await runtime.listPodSandbox().catch(() => undefined);
-    // Nothing is known while the runtime does not answer.
+    // Skip this check if the runtime does not respond.
     if (!sandboxes) continue;
     const names = new Set(sandboxes.map(({ id }) => id));
     const strays = before.filter((pid) => !names.has(shimTask(pid) ?? ''));

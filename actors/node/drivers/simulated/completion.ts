@@ -1,4 +1,4 @@
-// When a simulated container completes if nothing describes its image.
+// Default run times of simulated containers whose image has no description.
 import { controllerOf } from '../../../../schemas/owner.ts';
 import type { Pod } from '../../../../schemas/pod/kind.ts';
 

@@ -1,5 +1,5 @@
-// The Prober port's twin: the network between a simulated node and its containers. What a container answers says its
-// image's script; one that says nothing answers well. The same conformance spec holds for it and for the real one.
+// The simulated Prober adapter. The script of a container's image decides the response, and a container without a
+// script passes every probe. It passes the same conformance spec as the real adapter.
 
 import type { Clock } from '../../../../messaging/ports.ts';
 import { dialFailure, GRPC_FAILURES, HTTP_TIMEOUT, httpFailure } from '../../ports/probe-errors.ts';
@@ -14,10 +14,10 @@ import {
 import type { SimulatedContainer } from './runtime-container.ts';
 import type { SimulatedAnswer, SimulatedQuestion } from './runtime-images.ts';
 
-/** Containers that run behind an address. */
+/** Returns the running containers at an address. */
 export type Listeners = (host: string) => readonly SimulatedContainer[];
 
-/** What came of knocking: an answer, too late, or nobody there. */
+/** A response, `late` for a timeout, or undefined for a refused connection. */
 type Reached = SimulatedAnswer | 'late' | undefined;
 
 export function simulatedProber(clock: Clock, listeners: Listeners): Prober {
@@ -59,7 +59,7 @@ export function simulatedProber(clock: Clock, listeners: Listeners): Prober {
   };
 }
 
-/** The first container that listens there answers. */
+/** Returns the response of the first container that listens on the port. */
 function answerOf(
   containers: readonly SimulatedContainer[],
   question: SimulatedQuestion,

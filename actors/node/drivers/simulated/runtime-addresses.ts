@@ -1,12 +1,12 @@
-// Gives out a pod CIDR's addresses the way the host-local plugin does: one after the other, round and round, so that an
-// address just given back is the last to be given again. The first one is the bridge's.
+// Allocates IPs from a pod CIDR round-robin, like the host-local plugin, so that a released IP is reused last. The
+// first IP is reserved for the bridge.
 
 /** IPv4 only. */
 export class PodAddresses {
   readonly #base: number;
   readonly #size: number;
   readonly #taken = new Set<number>();
-  /** The bridge has 1. */
+  /** The offset of the last allocated IP. Offset 1 belongs to the bridge. */
   #last = 1;
 
   /** @param cidr such as `10.244.1.0/24` */
@@ -19,7 +19,7 @@ export class PodAddresses {
     this.#base = Math.floor(wholeOf(numbers) / this.#size);
   }
 
-  /** Undefined when all are taken. */
+  /** Returns undefined if the CIDR is exhausted. */
   take(): string | undefined {
     const usable = this.#size - 3;
     if (this.#taken.size >= usable) return undefined;
@@ -30,7 +30,7 @@ export class PodAddresses {
     return this.#text(this.#last);
   }
 
-  /** An address of another range is not this range's to keep. */
+  /** Ignores an address outside this CIDR. */
   give(address: string): void {
     const whole = wholeOf(address.split('.').map(Number));
     if (Math.floor(whole / this.#size) === this.#base) this.#taken.delete(whole % this.#size);

@@ -1,5 +1,5 @@
-// One container of the simulated runtime: created, running, exited. It keeps its own time on the clock and tells its
-// owner what happened; it goes on while the runtime is away, as a real one does under its shim.
+// A container of the simulated runtime, which is created, running or exited. It schedules its own exit on the clock and
+// notifies its owner. Like a real container under its shim, it keeps running while the runtime is down.
 
 import type { Clock, Timer } from '../../../../messaging/ports.ts';
 import type {
@@ -17,14 +17,14 @@ const LOST_EXIT_CODE = 255;
 
 export interface ContainerBirth {
   readonly id: string;
-  /** What no other container may be called. */
+  /** The unique name that the runtime reserves for the container. */
   readonly reserved: string;
   readonly sandboxId: string;
   readonly config: ContainerConfig;
-  /** The image's full name and the reference to its content. */
+  /** The image's full name and its digest reference. */
   readonly image: string;
   readonly imageRef: string;
-  /** Absolute; empty when nothing is kept. */
+  /** An absolute path, or empty if the container has no log. */
   readonly logPath: string;
   readonly run: SimulatedRun;
 }
@@ -81,7 +81,7 @@ export class SimulatedContainer {
     this.#reason = 'StartError';
   }
 
-  /** Ends it now; nothing happens unless it runs. */
+  /** Exits immediately. Does nothing unless the container is running. */
   end(exitCode: number, reason = exitCode === 0 ? 'Completed' : 'Error'): void {
     if (this.state !== 'running') return;
     this.#timer?.cancel();
@@ -96,18 +96,18 @@ export class SimulatedContainer {
     this.#onExit(this, reason);
   }
 
-  /** Resolves with the exit code when it has exited; at once when it does not run. */
+  /** Resolves to the exit code when the container exits, or immediately if it is not running. */
   async exited(): Promise<number> {
     if (this.state === 'running') await new Promise<void>((resolve) => this.#exitWaiters.push(resolve));
     return this.#exitCode;
   }
 
-  /** The machine lost power: nobody saw how it ended. */
+  /** Simulates a power loss, after which the exit status is unknown. */
   lose(): void {
     this.end(LOST_EXIT_CODE, 'Unknown');
   }
 
-  /** The stop signal, and SIGKILL after the grace. Resolves when it has exited. */
+  /** Sends the stop signal, and SIGKILL after the grace period. Resolves when the container has exited. */
   async stop(graceSeconds: number): Promise<void> {
     if (this.state !== 'running') return;
     const { ignoresTerm, termMs = 0, termExitCode = SIGTERM_EXIT_CODE } = this.birth.run;

@@ -1,4 +1,4 @@
-// The simulated runtime's failures, of the same shape as a real one's.
+// Errors of the simulated runtime, with the same structure as those of a real runtime.
 
 import { TroupeError } from '../../../../schemas/errors.ts';
 import type { RuntimeErrorDetails, RuntimeErrorKind } from '../../ports/runtime.ts';
@@ -15,7 +15,7 @@ const GRPC_CODE: Record<RuntimeErrorKind, number> = {
   other: 2,
 };
 
-/** A runtime's error of this kind; for fault hooks too. */
+/** Creates a runtime error of this kind. Fault hooks use it too. */
 export function simulatedError(kind: RuntimeErrorKind, call: string, text: string, id?: string): TroupeError {
   const details: RuntimeErrorDetails = {
     grpcCode: GRPC_CODE[kind],

@@ -1,8 +1,8 @@
-// Carries the simulated runtime's events to those who listen. As with a real one, what happens while the runtime is
-// away is lost to them, and `resync` tells them so when it is back.
+// Delivers the simulated runtime's events to listeners. As with a real runtime, events are lost while it is down, and
+// listeners get a `resync` when it is back.
 import type { RuntimeEvent } from '../../ports/runtime.ts';
 
-/** A listener that is slower than this loses events and is told by a `resync`. */
+/** A listener with a longer backlog loses its events and gets a `resync`. */
 const MOST_WAITING = 10_000;
 
 interface Listener {
@@ -14,7 +14,7 @@ interface Listener {
 export class SimulatedEvents {
   readonly #listeners = new Set<Listener>();
 
-  /** `isAway`: nobody answers now; the first `resync` then comes with the return. */
+  /** If `isAway` is true, the runtime is down, and the first `resync` comes when it recovers. */
   async *listen(signal: AbortSignal, isAway: boolean): AsyncGenerator<RuntimeEvent> {
     const listener: Listener = {
       waiting: isAway ? [] : [{ type: 'resync' }],

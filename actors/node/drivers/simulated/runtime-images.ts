@@ -1,37 +1,37 @@
-// The images of the simulated world: which names exist, how long pulling takes and what a container made from one does.
-// Names are read as a real runtime reads them. An unknown name exists and runs for ever, unless it holds `nosuch`.
+// Simulated images: which names exist, how long a pull takes and how their containers behave. Names are parsed as in a
+// real runtime. An undescribed image exists and runs forever, unless its name contains `nosuch`.
 import type { ContainerConfig, Image, RuntimeErrorKind } from '../../ports/runtime.ts';
 import type { SimulatedProgram } from './runtime-streams.ts';
 
-/** What a container does once started. Default: runs for ever and ends with 143 when asked to. */
+/** The behaviour of a started container. By default it runs forever and exits with 143 on the stop signal. */
 export interface SimulatedRun {
-  /** Ends by itself after so long. */
+  /** The container exits after this time. */
   readonly exitAfterMs?: number;
   /** With `exitAfterMs`. Default 0. */
   readonly exitCode?: number;
-  /** With `exitAfterMs`: killed for lack of memory, exit code 137. */
+  /** With `exitAfterMs`: the container is OOM-killed, with exit code 137. */
   readonly isOutOfMemory?: boolean;
-  /** The command cannot be run; the text is the runtime's. */
+  /** The container fails to start with this error message. */
   readonly startError?: string;
-  /** Only SIGKILL ends it. */
+  /** The container ignores the stop signal and exits only on SIGKILL. */
   readonly ignoresTerm?: boolean;
-  /** How long it takes to end after the stop signal. Default 0. */
+  /** The time from the stop signal to the exit. Default 0. */
   readonly termMs?: number;
   /** Default 143. */
   readonly termExitCode?: number;
-  /** What it has written to its own layer. Default 0. */
+  /** The size of the writable layer. Default 0. */
   readonly writableBytes?: number;
-  /** Lines written to its log when it starts. */
+  /** Lines written to the log on start. */
   readonly log?: readonly string[];
-  /** Files written when it starts: path in the container to content; those that are on no volume are lost. */
+  /** Files written on start, as content by container path. Files outside a volume are discarded. */
   readonly writes?: Readonly<Record<string, string>>;
-  /** What a command run in it answers. Default: exit code 0 and no output. */
+  /** Returns the result of an exec command. Default: exit code 0 and no output. */
   readonly exec?: (command: readonly string[]) => SimulatedExec;
-  /** What whoever attaches to it is given. Default: nothing, until it exits. */
+  /** The program that serves attached clients. Default: no output until the container exits. */
   readonly attached?: SimulatedProgram;
-  /** Who listens on its ports. */
+  /** The programs that serve forwarded connections, by port. */
   readonly ports?: Readonly<Record<number, SimulatedProgram>>;
-  /** What it answers over the network; undefined: nobody listens there. Default: it answers well to everything. */
+  /** Responds to network probes. Undefined refuses the connection. Default: every probe succeeds. */
   readonly serve?: (question: SimulatedQuestion) => SimulatedAnswer | undefined;
 }
 
@@ -45,14 +45,14 @@ export interface SimulatedQuestion {
 }
 
 export interface SimulatedAnswer {
-  /** Of HTTP. Default 200. */
+  /** The HTTP status. Default 200. */
   readonly status?: number;
   readonly body?: string;
-  /** A path on the same host to go on to. */
+  /** Redirects to this path on the same host. */
   readonly location?: string;
-  /** Of gRPC. Default `SERVING`. */
+  /** The gRPC serving status. Default `SERVING`. */
   readonly serving?: string;
-  /** Longer than the asker's patience: too late. Default 0. */
+  /** The response time. The probe fails if it reaches the probe's timeout. Default 0. */
   readonly takesMs?: number;
 }
 
@@ -60,9 +60,9 @@ export interface SimulatedExec {
   readonly exitCode: number;
   readonly stdout?: string;
   readonly stderr?: string;
-  /** Longer than the caller's time-out: the call fails with `timeout`. Default 0. */
+  /** The run time. The call fails with `timeout` if it exceeds the caller's timeout. Default 0. */
   readonly takesMs?: number;
-  /** With streams: does this instead, and ends with what it resolves to. */
+  /** Replaces the other fields for a streaming exec. Resolves to the exit code. */
   readonly program?: SimulatedProgram;
 }
 
@@ -71,7 +71,7 @@ export interface SimulatedImage {
   readonly exists?: boolean;
   /** Default 4 MiB. */
   readonly sizeBytes?: number;
-  /** The user that the image runs as. Default 65532; with 0, `runAsNonRoot` keeps it from starting. */
+  /** The user that the image runs as. Default 65532. With 0, `runAsNonRoot` prevents the start. */
   readonly uid?: number;
   /** Default 0. */
   readonly pullMs?: number;
@@ -79,11 +79,11 @@ export interface SimulatedImage {
   readonly pullError?: RuntimeErrorKind | (() => RuntimeErrorKind | undefined);
   /** The password required to pull the image. */
   readonly password?: string;
-  /** One behaviour, or one chosen by how the container is configured. */
+  /** The container's behaviour, or a function that derives it from the container's configuration. */
   readonly run?: SimulatedRun | ((config: ContainerConfig) => SimulatedRun);
 }
 
-/** Comes with the first sandbox. */
+/** Added to the node with the first sandbox. */
 export const SANDBOX_IMAGE = 'registry.k8s.io/pause:3.6';
 export const DEFAULT_SIZE_BYTES = 4 * 1024 * 1024;
 /** An image's real user is unknown. Assuming root would block every pod that sets only `runAsNonRoot`. */
@@ -93,7 +93,7 @@ const DOMAIN = /^[a-zA-Z0-9.-]+(?::\d+)?$/;
 const TAG = /^\w[\w.-]{0,127}$/;
 const DIGEST = /^sha256:[0-9a-f]{64}$/;
 
-/** `nginx` → `docker.io/library/nginx:latest`; undefined when it is no image's name. */
+/** `nginx` → `docker.io/library/nginx:latest`. Returns undefined for an invalid image name. */
 export function imageReference(name: string): string | undefined {
   const [beforeDigest = '', digest, ...more] = name.split('@');
   if (more.length > 0 || (digest !== undefined && !DIGEST.test(digest))) return undefined;
@@ -110,15 +110,15 @@ export function imageReference(name: string): string | undefined {
   return `${domain}/${path}${digest === undefined ? `:${tag}` : `@${digest}`}`;
 }
 
-/** Describes an image that nothing else does. */
+/** The default description of an image. */
 export function defaultImage(reference: string): SimulatedImage {
   return { exists: !reference.includes('nosuch') };
 }
 
-/** The registry of the simulated world together with the images one node has pulled. */
+/** The simulated registry, and the images that one node has pulled. */
 export class SimulatedImages {
   readonly #known = new Map<string, SimulatedImage>();
-  /** By reference and by id. */
+  /** Keyed by both reference and ID. */
   readonly #pulled = new Map<string, Image>();
   readonly #describe: (reference: string) => SimulatedImage;
 
@@ -127,7 +127,7 @@ export class SimulatedImages {
     for (const [name, image] of Object.entries(images)) this.set(name, image);
   }
 
-  /** Sets or changes what a name stands for, from the next pull or container on. */
+  /** Sets an image's description, which applies from the next pull or container. */
   set(name: string, image: SimulatedImage): void {
     const reference = imageReference(name);
     if (reference === undefined) throw new Error(`${name} is not a valid image name`);
@@ -138,7 +138,7 @@ export class SimulatedImages {
     return this.#known.get(reference) ?? this.#describe(reference);
   }
 
-  /** Makes the image present; returns it. */
+  /** Marks the image as pulled and returns it. */
   add(reference: string): Image {
     const present = this.#pulled.get(reference);
     if (present !== undefined) return present;
@@ -160,7 +160,7 @@ export class SimulatedImages {
     return image;
   }
 
-  /** By name, reference or id. */
+  /** Finds a pulled image by name, reference or ID. */
   find(name: string): Image | undefined {
     return this.#pulled.get(name) ?? this.#pulled.get(imageReference(name) ?? '');
   }
@@ -176,7 +176,7 @@ export class SimulatedImages {
   }
 }
 
-/** 64 hexadecimal digits that depend on the text alone; looks like a digest and is none. */
+/** Derives a fake digest of 64 hexadecimal digits from the text. It is not cryptographic. */
 function digestOf(text: string): string {
   let digits = '';
   for (let part = 0; part < 8; part += 1) {

@@ -21,10 +21,10 @@ export interface SimulatedRuntimeOptions {
   readonly onEvent?: (event: RuntimeEvent) => void;
   /** How long calls take. Default 0. */
   readonly latencyMs?: Partial<Record<RuntimeCall, number>>;
-  /** Asked at each call; `subject` is an id, an image, or `namespace/name`. */
+  /** Called for each runtime call. `subject` is an ID, an image or `namespace/name`. */
   readonly fault?: (call: RuntimeCall, subject: string) => SimulatedFault | undefined;
-  /** Takes what containers write, as lines of the CRI log format, for the file at `path`. */
+  /** Receives container output in the CRI log format, for the file at `path`. */
   readonly writeLog?: (path: string, line: string) => void;
-  /** Takes what containers write into files, by the paths that they see. */
+  /** Receives the files that containers write, with paths as seen in the container. */
   readonly writeFile?: (mounts: readonly Mount[], path: string, text: string) => void;
 }

@@ -1,5 +1,4 @@
-// How the simulated runtime gets an image: it takes its time, tells how far it has come, and is refused as registries
-// and disks refuse.
+// Simulated image pulls: their duration, their progress, and registry and disk failures.
 
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { Runtime } from '../../ports/runtime.ts';
@@ -10,7 +9,7 @@ type Pull = Parameters<Runtime['pullImage']>;
 
 const STEPS = 4;
 
-/** Resolves when everything is here. */
+/** Reports progress and resolves when the download is complete. */
 export async function fetching(
   { pullMs = 0, sizeBytes = DEFAULT_SIZE_BYTES }: SimulatedImage,
   clock: Clock,
@@ -23,7 +22,7 @@ export async function fetching(
   }
 }
 
-/** Throws what the registry or the disk says against it. */
+/** Throws the registry or disk error that the image's description specifies, if any. */
 export function refuse(
   reference: string,
   { exists = true, pullError, password }: SimulatedImage,

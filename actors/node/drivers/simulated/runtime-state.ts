@@ -1,5 +1,5 @@
-// What the simulated runtime holds: sandboxes, containers, their names and addresses. Changes happen at once and are
-// told as events; the frame of a call (latency, faults, being away) is in `runtime.ts`.
+// The state of the simulated runtime: sandboxes, containers, their names and their IPs. Changes apply immediately and
+// emit events. `runtime.ts` adds latency, faults and downtime.
 
 import type { Clock, Random } from '../../../../messaging/ports.ts';
 import type {
@@ -19,7 +19,7 @@ import type { SimulatedImages } from './runtime-images.ts';
 
 export interface SimulatedSandbox {
   readonly id: string;
-  /** What no other sandbox may be called. */
+  /** The unique name that the runtime reserves for the sandbox. */
   readonly reserved: string;
   readonly config: SandboxConfig;
   readonly createdAt: number;
@@ -38,7 +38,7 @@ export interface StateOptions {
 }
 
 const FIRST_PID = 1_000;
-/** Ids are as long as containerd's: a part of the runtime, a part that counts. */
+/** IDs are as long as containerd's: a random prefix per runtime, followed by a counter. */
 const ID_DIGITS = 64;
 
 export class SimulatedState {
@@ -47,7 +47,7 @@ export class SimulatedState {
   #addresses: PodAddresses;
   readonly #sandboxes = new Map<string, SimulatedSandbox>();
   readonly #containers = new Map<string, SimulatedContainer>();
-  /** Who owns a name with its attempt. */
+  /** Sandbox and container IDs by reserved name, which includes the attempt. */
   readonly #names = new Map<string, string>();
   readonly #idPrefix: string;
   #ids = 0;
@@ -60,7 +60,7 @@ export class SimulatedState {
     this.#idPrefix = options.random.uuid().replaceAll('-', '');
   }
 
-  /** New pods take their addresses from this range, as after a change of the CNI configuration. */
+  /** Allocates the IPs of new pods from this CIDR, as after a change of the CNI configuration. */
   usePodCIDR(cidr: string): void {
     if (cidr === this.#podCIDR) return;
     this.#podCIDR = cidr;
@@ -145,7 +145,7 @@ export class SimulatedState {
     this.#names.delete(reserved);
   }
 
-  /** Nobody saw how anything ended. */
+  /** Stops everything, and leaves the containers with an unknown exit status. */
   losePower(): void {
     for (const container of this.#containers.values()) container.lose();
     for (const sandbox of this.#sandboxes.values()) this.#endSandbox(sandbox);
@@ -162,7 +162,7 @@ export class SimulatedState {
     return found;
   }
 
-  /** Fails with `notFound`, and with `other` when it does not run. */
+  /** Fails with `notFound`, or with `other` if the container is not running. */
   running(id: string, call: string): SimulatedContainer {
     const container = this.container(id, call);
     if (container.state === 'running') return container;
@@ -194,7 +194,7 @@ export class SimulatedState {
       .filter((sandbox) => hasLabels(sandbox.labels, filter.labels));
   }
 
-  /** What runs behind an address: that of a pod, or any other for pods on the node's own network. */
+  /** Returns the running containers of the pod with this IP, or else those of all hostNetwork pods. */
   listeners(host: string): SimulatedContainer[] {
     const all = [...this.#sandboxes.values()];
     const own = all.filter(({ ip }) => ip === host);

@@ -1,4 +1,4 @@
-// What a simulated container uses: little, and a bit more with time, so that figures move.
+// The resource usage of a simulated container: small constants, and a CPU time that grows.
 import type { ContainerStats } from '../../ports/runtime.ts';
 import type { SimulatedContainer } from './runtime-container.ts';
 
@@ -12,7 +12,7 @@ export function statsOf(container: SimulatedContainer, at: number): ContainerSta
     attempt,
     labels,
     at,
-    // A thousandth of a core.
+    // One millicore.
     cpuNanos: (at - container.startedAt) * 1_000,
     cpuNanoCores: 1_000_000,
     memoryWorkingSetBytes: MEBIBYTE,

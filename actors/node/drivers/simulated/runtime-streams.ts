@@ -1,5 +1,5 @@
-// Streams of the simulated runtime: a program is a function that reads what comes in and writes what goes out, through
-// pipes as full as real ones get, and ends with an exit code or with its container.
+// Exec, attach and port forwarding in the simulated runtime. A program is a function that reads and writes through
+// pipes with the capacity of real ones. It ends when it returns an exit code or its container exits.
 
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { Connection, ExecRequest, Process, TerminalSize } from '../../ports/runtime.ts';
@@ -12,15 +12,15 @@ export interface ProgramStreams {
   /** Resolves when the pipe has room. */
   write(text: string | Uint8Array, to?: 'stdout' | 'stderr'): Promise<void>;
   readonly tty: boolean;
-  /** Undefined until it was told. */
+  /** Returns undefined until the first resize. */
   size(): TerminalSize | undefined;
   /** Resolves at the next change of size. */
   resized(): Promise<void>;
-  /** Aborted when it is killed: nobody listens any more. */
+  /** Aborted when the client closes the streams. */
   readonly signal: AbortSignal;
 }
 
-/** Resolves with its exit code. */
+/** Resolves to the exit code. */
 export type SimulatedProgram = (streams: ProgramStreams) => Promise<number>;
 
 const PIPE_BYTES = 64 * 1024;
@@ -34,7 +34,7 @@ export function attachTo(container: SimulatedContainer, tty: boolean): Process {
   return runProgram(container.birth.run.attached ?? forEver, { tty, container, isAttached: true });
 }
 
-/** Prints and ends as an `execSync` of the same script would. */
+/** Builds a program with the same output and exit code as an `execSync` of the script. */
 function programOf(script: SimulatedExec, clock: Clock): SimulatedProgram {
   if (script.program) return script.program;
   return async ({ write, signal }) => {
@@ -45,7 +45,7 @@ function programOf(script: SimulatedExec, clock: Clock): SimulatedProgram {
   };
 }
 
-/** Says nothing, until it is killed. */
+/** Produces no output and runs until it is killed. */
 const forEver: SimulatedProgram = ({ signal }) =>
   new Promise((resolve) => signal.addEventListener('abort', () => resolve(SIGKILL_EXIT_CODE)));
 
@@ -97,7 +97,7 @@ class Pipe implements AsyncIterable<Uint8Array> {
 interface RunOptions {
   readonly tty: boolean;
   readonly container: SimulatedContainer;
-  /** It is the container's own process, whose exit code nobody who is attached is told. */
+  /** The program is the container's main process, whose exit code attached clients do not receive. */
   readonly isAttached: boolean;
 }
 
@@ -143,7 +143,7 @@ function runProgram(program: SimulatedProgram, { tty, container, isAttached }: R
   };
 }
 
-/** A connection to whichever of the containers listens on the port. */
+/** Connects to the container that listens on the port. */
 export function connectTo(containers: readonly SimulatedContainer[], port: number): Connection {
   const listens = (one: SimulatedContainer) => one.state === 'running' && one.birth.run.ports?.[port];
   const container = containers.find(listens);

@@ -1,6 +1,6 @@
-// The runtime port's twin: a container runtime in memory, on a Clock and a Random. Containers do what their image's
-// script says; calls take as long and fail as the test wants; the runtime can be killed and comes back with its
-// containers, which went on meanwhile. The same conformance spec holds for it and for containerd.
+// The simulated adapter for the runtime port: an in-memory container runtime driven by a Clock and a Random. Containers
+// follow their image's script, and the latency and faults of calls are configurable. The runtime can be killed and
+// revived while its containers keep running. It passes the same conformance spec as containerd.
 
 import type { Clock } from '../../../../messaging/ports.ts';
 import type { TroupeError } from '../../../../schemas/errors.ts';
@@ -36,7 +36,7 @@ import { attachTo, connectTo, execIn } from './runtime-streams.ts';
 export type { RuntimeCall, SimulatedFault, SimulatedRuntimeOptions };
 
 export class SimulatedRuntime implements Runtime {
-  /** Reaches what runs here over the network. */
+  /** Probes this runtime's containers. */
   readonly prober: Prober;
   readonly #clock: Clock;
   readonly #options: SimulatedRuntimeOptions;
@@ -61,31 +61,31 @@ export class SimulatedRuntime implements Runtime {
     this.prober = simulatedProber(clock, (host) => this.#state.listeners(host));
   }
 
-  /** The node has been given this range for its pods. */
+  /** Sets the node's pod CIDR. */
   usePodCIDR(cidr: string): void {
     this.#state.usePodCIDR(cidr);
   }
 
-  /** From now on every call is `unavailable`. Containers go on. */
+  /** Fails every later call with `unavailable`. Containers keep running. */
   kill(): void {
     this.#isAway = true;
   }
 
-  /** Answers again, and tells listeners to list anew. */
+  /** Restores service, and emits `resync` so that listeners relist. */
   revive(): void {
     if (!this.#isAway) return;
     this.#isAway = false;
     this.#tell({ type: 'resync' });
   }
 
-  /** The machine loses power and boots: sandboxes are not ready, containers have exited with 255. */
+  /** Simulates a power loss and reboot: sandboxes become not ready, and containers exit with 255. */
   losePower(): void {
     this.#isAway = true;
     this.#state.losePower();
     this.revive();
   }
 
-  /** Ends a running container from outside. */
+  /** Makes a running container exit with this code. */
   exitContainer(id: string, exitCode: number): void {
     this.#state.container(id, 'exitContainer').end(exitCode);
   }
@@ -95,12 +95,12 @@ export class SimulatedRuntime implements Runtime {
     return this.#state.containers({ state: 'running' });
   }
 
-  /** What the container has mounted. */
+  /** Returns the container's mounts. */
   mountsOf(id: string): readonly Mount[] {
     return this.#state.container(id, 'mountsOf').birth.config.mounts ?? [];
   }
 
-  /** Changes what an image's name stands for. */
+  /** Changes an image's description. */
   setImage(name: string, image: SimulatedImage): void {
     this.#images.set(name, image);
   }
@@ -297,12 +297,12 @@ export class SimulatedRuntime implements Runtime {
     return this.#events.listen(signal, this.#isAway);
   }
 
-  /** Ends the streams of events. What runs stays, for the agent that comes next. */
+  /** Closes the event streams. Containers keep running for the next agent. */
   close(): void {
     this.#events.closeAll();
   }
 
-  /** The frame of every call: away, fault, latency, then the work. */
+  /** Wraps every call: checks availability, applies faults and latency, then runs the work. */
   async #call<T>(call: RuntimeCall, subject: string, work: () => T | Promise<T>): Promise<T> {
     const name = call[0]!.toUpperCase() + call.slice(1);
     if (this.#isAway) throw this.#unavailable(name);

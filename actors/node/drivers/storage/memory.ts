@@ -1,6 +1,5 @@
-// The Storage port in memory: for simulation and embedded clusters. What it makes lies beside the machine's volumes,
-// and outlives an agent and its pods as a disk does. It takes the steps in the order of the real one, and refuses
-// others.
+// In-memory Storage adapter for the simulation and embedded clusters. Its volumes are stored next to the node's pod
+// volumes and, like a disk, outlive the agent and its pods. It requires the same order of steps as the real adapter.
 
 import type { MachineVolume, Storage, VolumeUse } from '../../ports/storage.ts';
 import { LOCAL_PATH, LOOP, ON_THIS_NODE } from '../../ports/storage.ts';

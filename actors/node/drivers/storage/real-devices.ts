@@ -1,16 +1,19 @@
-// Devices of the machine that volumes lie on as they are, such as a disk of its own. A new one gets its file system
-// when it is first used, as in Kubernetes; one that holds anything, or that cannot be read, never does.
+// Prepares block devices that back volumes, such as a dedicated disk. As in Kubernetes, a blank device is formatted on
+// first use. A device that holds any data or cannot be read is never formatted.
 import { constants, type FileHandle, open } from 'node:fs/promises';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { checkFiles, format, succeed } from './real-file-systems.ts';
 
-/** Blkid's exit code, also for what it cannot open or read. */
+/** blkid's exit code for no signature. It also returns it for a device that it cannot open or read. */
 const NOTHING_FOUND = 2;
-/** Also what lies behind a lost table of partitions, or before the copy of one, is seen. */
+/**
+ * The size checked at each end of the device. It is enough to find data after a lost partition table or before its
+ * backup copy.
+ */
 const LOOKED_AT_MIB = 8;
 
-/** Before it is mounted: its files in order, or made if there is nothing on it. Errors: VolumeProblem. */
+/** Before mounting, checks the device's file system, or creates one if the device is blank. Errors: VolumeProblem. */
 export async function prepareDevice(path: string, fsType: string, isReadOnly: boolean): Promise<void> {
   const probe = ['--probe', '--match-tag', 'TYPE', '--match-tag', 'PTTYPE', path];
   const { exitCode, stderr } = await runProgram('blkid', probe);
@@ -19,7 +22,7 @@ export async function prepareDevice(path: string, fsType: string, isReadOnly: bo
     throw new VolumeProblem(`failed to get disk format of disk ${path}: ${trouble}`);
   }
   const device = await openAlone(path);
-  // Whoever has mounted it has seen to its files.
+  // The device is already in use, so its file system was prepared earlier.
   if (!device) return;
   try {
     if (exitCode === NOTHING_FOUND) await mustBeBlank(device, path);
@@ -35,7 +38,7 @@ export async function prepareDevice(path: string, fsType: string, isReadOnly: bo
   await format(path, fsType);
 }
 
-/** Undefined while it is mounted, or part of another device. */
+/** Opens the device exclusively. Returns undefined if it is mounted or part of another device. */
 async function openAlone(path: string): Promise<FileHandle | undefined> {
   return open(path, constants.O_RDONLY | constants.O_EXCL).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'EBUSY') return undefined;

@@ -1,25 +1,25 @@
-// The file systems that images hold: made, brought in order before they are mounted, and grown to the size of what they
-// lie on. ext4 grows at any time, in use only where the kernel lets it; XFS only in use.
+// Creates, checks and resizes the file systems of images and devices. ext4 can grow offline, and online if the kernel
+// allows it. XFS grows only online.
 import { open, stat } from 'node:fs/promises';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import { runProgram } from '../runtime/programs.ts';
 
-/** Making and checking file systems takes its time on a large or slow disk. */
+/** Creating or checking a file system is slow on a large or slow disk. */
 const FORMAT_WITHIN_MS = 600_000;
 const SUPERBLOCK_OFFSET = 1_024;
 const EXT_MAGIC = 0xef53;
 const XFS_MAGIC = 'XFSB';
-/** The largest block of an ext file system, which an image need not end with. */
+/** The largest ext block size. An image can end with an unused partial block. */
 const BLOCK_BYTES = 65_536;
 const NOT_FOUND = 127;
 
 const MAKERS: Readonly<Record<string, readonly string[]>> = {
-  // No room for root alone, and no tables written now that can be written later.
+  // Reserve no blocks for root, and initialize the inode tables lazily.
   ext4: ['-q', '-F', '-m', '0', '-E', 'lazy_itable_init=1'],
   xfs: ['-q', '-f'],
 };
 
-/** Errors: VolumeProblem for what this machine cannot make, or not of this size. */
+/** Errors: VolumeProblem if this machine cannot create the file system type, or the size is invalid for it. */
 export async function format(path: string, fsType: string): Promise<void> {
   const options = MAKERS[fsType];
   if (!options) throw new VolumeProblem(`${fsType}: this node cannot create that file system type`);
@@ -27,18 +27,18 @@ export async function format(path: string, fsType: string): Promise<void> {
   const { exitCode, stderr } = await runProgram(program, [...options, path], undefined, FORMAT_WITHIN_MS);
   if (exitCode === 0) return;
   if (exitCode === NOT_FOUND) throw new VolumeProblem(`${program} is not installed on this machine`);
-  // A size that is too small is said in the first line, and how to call the program after it.
+  // The first line has the error, such as a size that is too small. The rest is usage text.
   throw new VolumeProblem(`${program} failed: ${stderr.trim().split('\n')[0] || `exit code ${exitCode}`}`);
 }
 
-/** Of files that are not mounted: mends ext4 where it can be, and grows it. All else is left alone. */
+/** Repairs an unmounted ext file system and grows it to the size of its image. Ignores other file system types. */
 export async function checkFiles(path: string): Promise<void> {
   const sizeBytes = extSizeBytes(await startOf(path));
   if (sizeBytes === undefined) return;
   const isShort = sizeBytes + BLOCK_BYTES < (await stat(path)).size;
   const args = isShort ? ['-f', '-p', path] : ['-p', path];
   const { exitCode, stdout, stderr } = await runProgram('e2fsck', args, undefined, FORMAT_WITHIN_MS);
-  // 1: it was mended.
+  // Exit code 1 means that errors were corrected.
   if (exitCode > 1) {
     const trouble = (stderr || stdout).trim();
     throw new VolumeProblem(`e2fsck found errors in ${path} that it could not repair: ${trouble}`);
@@ -46,7 +46,7 @@ export async function checkFiles(path: string): Promise<void> {
   if (isShort) await succeed('resize2fs', [path]);
 }
 
-/** Of files that are mounted: gives them all of their device. False when the kernel does not let them have it. */
+/** Grows a mounted file system to the size of its device. Returns false if the kernel refuses. */
 export async function growFiles(device: string): Promise<boolean> {
   const start = await startOf(device);
   const isXfs = start.toString('latin1', 0, XFS_MAGIC.length) === XFS_MAGIC;
@@ -67,7 +67,7 @@ async function startOf(path: string): Promise<Buffer> {
   }
 }
 
-/** What the file system says that it takes up; undefined when it is none of ext2, ext3 and ext4. */
+/** Returns the file system's size from its superblock, or undefined unless it is ext2, ext3 or ext4. */
 function extSizeBytes(start: Buffer): number | undefined {
   const block = start.subarray(SUPERBLOCK_OFFSET);
   if (block.readUInt16LE(56) !== EXT_MAGIC) return undefined;

@@ -1,14 +1,13 @@
-// Files that are disks: an image with a file system, or none, of a hard size. While one is mounted the kernel
-// has a loop device for it, which it frees with the last mount; a device that pods get as it is has to be taken and
-// given back. Images grow at any time. Their file systems grow with them where the kernel lets them; else as nobody
-// uses them.
+// Fixed-size disk image files, with or without a file system. The kernel frees the loop device of a mounted image with
+// its last mount, but a raw block volume's loop device must be attached and detached explicitly. An image can grow at
+// any time. Its file system grows online if the kernel allows it, and otherwise once it is unused.
 import { rename, rm, stat, writeFile } from 'node:fs/promises';
 import { isMountedFrom } from '../runtime/mounts.ts';
 import { runProgram } from '../runtime/programs.ts';
 import { checkFiles, format, growFiles, succeed } from './real-file-systems.ts';
 import { promiseRoom, takeRoom } from './real-room.ts';
 
-/** Makes an image whole or not at all; one that is there stays as it is. Without `fsType` it has no files. */
+/** Creates an image atomically, unless it exists. Without `fsType`, it has no file system. */
 export async function makeImage(path: string, sizeBytes: number, fsType: string | undefined): Promise<void> {
   if (await stat(path).catch(() => undefined)) return;
   const made = `${path}.new`;
@@ -17,7 +16,7 @@ export async function makeImage(path: string, sizeBytes: number, fsType: string 
   try {
     promiseRoom(made, sizeBytes);
     if (fsType !== undefined) await format(made, fsType);
-    // Only now, since mkfs gives back what it does not write to.
+    // Allocate after formatting, because mkfs discards the blocks that it does not write.
     await takeRoom(made);
   } catch (error) {
     await rm(made, { force: true });
@@ -26,11 +25,11 @@ export async function makeImage(path: string, sizeBytes: number, fsType: string 
   await rename(made, path);
 }
 
-/** Its devices and files do not know of it yet. One that is as large already stays as it is. */
+/** Extends the image file, but not its loop devices or file system. Leaves a larger image unchanged. */
 export async function enlargeImage(path: string, sizeBytes: number): Promise<void> {
   const { size } = await stat(path);
   if (size > sizeBytes) return;
-  // It never gets smaller again: somebody may be mounting it.
+  // Never shrink the image back, because it may be mounted concurrently.
   if (size < sizeBytes) promiseRoom(path, sizeBytes);
   await takeRoom(path);
 }
@@ -44,18 +43,18 @@ export async function loopDevices(path: string): Promise<string[]> {
     .filter(Boolean);
 }
 
-/** The device of an image that pods use as it is; taken when there is none yet. */
+/** Returns the loop device of a raw block image, and attaches one if needed. */
 export async function attachImage(path: string): Promise<string> {
   const [device] = await loopDevices(path);
   return device ?? (await succeed('losetup', ['--find', '--show', path])).trim();
 }
 
-/** Gives its devices back; the kernel keeps one until its last user is gone. */
+/** Detaches the image's loop devices. The kernel keeps each until its last user closes it. */
 export async function detachImage(path: string): Promise<void> {
   for (const device of await loopDevices(path)) await succeed('losetup', ['--detach', device]);
 }
 
-/** Gives back the devices of all images below a directory, also of those that are removed by now. */
+/** Detaches the loop devices of all images below a directory, including deleted images. */
 export async function freeDevices(directory: string): Promise<void> {
   const { stdout } = await runProgram('losetup', ['--noheadings', '--raw', '--output', 'NAME,BACK-FILE']);
   for (const [, device, file] of stdout.matchAll(/^(\S+) (.*)$/gm)) {
@@ -63,24 +62,27 @@ export async function freeDevices(directory: string): Promise<void> {
   }
 }
 
-/** Before the image itself is removed: its devices, and what was being made when somebody was interrupted. */
+/** Prepares an image for deletion: detaches its devices and removes the leftover of an interrupted creation. */
 export async function forgetImage(path: string): Promise<void> {
   await detachImage(path);
   await rm(`${path}.new`, { force: true });
 }
 
-/** Before an image is mounted: its files in order and, where that is possible now, as large as it. */
+/** Before mounting, checks the image's file system and grows it if possible. Skips an image that is in use. */
 export async function checkImage(path: string): Promise<void> {
   if ((await loopDevices(path)).length === 0) await checkFiles(path);
 }
 
-/** True when the files have the room, too, or get it with the next mount; false: not while they are in use. */
+/**
+ * Returns true if the file system was resized too, or will be at the next mount. Returns false if it cannot grow while
+ * in use.
+ */
 export async function growImage(path: string, sizeBytes: number): Promise<boolean> {
   await enlargeImage(path, sizeBytes);
   let isGrown = true;
   for (const device of await loopDevices(path)) {
     await succeed('losetup', ['--set-capacity', device]);
-    // What pods have on a device that is theirs as it is they see to themselves.
+    // The contents of a raw block volume are the pod's responsibility.
     if (await isMountedFrom(device)) isGrown = (await growFiles(device)) && isGrown;
   }
   return isGrown;

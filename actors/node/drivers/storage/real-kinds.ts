@@ -1,5 +1,5 @@
-// The kinds of volume that the machine itself has: directories, devices, images and NFS. Each is staged and published
-// as CSI does it: what has to be mounted is mounted once, and each pod gets a mount of that.
+// The built-in volume types: directories, devices, images and NFS. They follow the CSI model: a volume is mounted once
+// when it is staged, and bind-mounted into each pod when it is published.
 import { lstat, mkdir, open, rmdir, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { MachineVolume, VolumeUse } from '../../ports/storage.ts';
@@ -11,10 +11,10 @@ import { prepareDevice } from './real-devices.ts';
 import { attachImage, checkImage, detachImage, growImage } from './real-images.ts';
 
 const PRIVATE = 0o700;
-/** What mount says when the program or the kernel's part is missing. */
+/** The errors of mount(8) when the NFS helper or kernel support is missing. */
 const NO_CLIENT = /need a \/sbin\/mount|No such device|unknown filesystem type/;
 
-/** Where on the machine a volume is to be: absolute paths. */
+/** The absolute paths of a volume on the machine. */
 export interface StagedAt {
   readonly staged: string;
 }
@@ -22,7 +22,7 @@ export interface PublishedAt extends StagedAt {
   readonly target: string;
 }
 
-/** One kind of volume. All of it may be repeated. */
+/** One type of volume. All operations are idempotent. */
 export interface VolumeKind {
   stage(volume: MachineVolume, at: StagedAt): Promise<void>;
   publish(volume: MachineVolume, at: PublishedAt, use: VolumeUse): Promise<void>;
@@ -30,7 +30,9 @@ export interface VolumeKind {
   unstage(volume: MachineVolume, at: StagedAt): Promise<void>;
 }
 
-/** What lies at a path of the machine: used as it is, or an image or a device with files on it. */
+/**
+ * Volumes at a path on the machine: used directly, or mounted if the path is an image or a device with a file system.
+ */
 export const pathKind: VolumeKind = {
   async stage(volume, { staged }) {
     const { path, type, fsType } = pathOf(volume);
@@ -43,14 +45,14 @@ export const pathKind: VolumeKind = {
     }
     if (volume.isBlock) return;
     if (!(await isMounted(staged))) {
-      // A copy of an image on XFS bears the identity of the first, and is mounted beside it.
+      // A copy of an XFS image has the same UUID as the original, and both can be mounted at once.
       const asImage = fsType === 'xfs' ? ['loop', 'nouuid'] : ['loop'];
       const options = [...(make === 'image' ? asImage : []), ...volume.mountOptions];
       if (make === 'image') await checkImage(path);
       else await prepareDevice(path, fsType, volume.mountOptions.includes('ro'));
       await mountAt(staged, ['-t', fsType, ...optionsOf(options), path]);
     }
-    // Its files have no other time to grow.
+    // XFS can grow only while it is mounted.
     if (make === 'image' && fsType === 'xfs') await growImage(path, 0);
   },
   async publish(volume, { staged, target }) {
@@ -68,7 +70,7 @@ export const pathKind: VolumeKind = {
   },
 };
 
-/** The machine's own NFS client. */
+/** NFS volumes, mounted with the machine's NFS client. */
 export const nfsKind: VolumeKind = {
   async stage({ source, mountOptions }, { staged }) {
     const { server, path, readOnly } = source.nfs as { server: string; path: string; readOnly?: boolean };
@@ -81,7 +83,7 @@ export const nfsKind: VolumeKind = {
       );
     });
   },
-  // Known without a look, for which a server that is away would keep the agent waiting.
+  // Skip the stat call, which would block the agent if the server is unreachable.
   publish: (_volume, { staged, target }) => bind(staged, target, true),
   unpublish: (_volume, { target }) => unbind(target),
   unstage: (_volume, { staged }) => unbind(staged),
@@ -89,7 +91,7 @@ export const nfsKind: VolumeKind = {
 
 interface MachinePath {
   readonly path: string;
-  /** What a hostPath has to be. */
+  /** The required type of a hostPath. */
   readonly type: HostPathType | undefined;
   readonly fsType: string;
 }
@@ -100,13 +102,13 @@ function pathOf({ source: { local, hostPath } }: MachineVolume): MachinePath {
   return { path, type: hostPath && (type as HostPathType), fsType };
 }
 
-/** What a hostPath leaves open is made as a directory when it is missing, as container runtimes do it. */
+/** A missing hostPath without a type is created as a directory, as container runtimes do. */
 async function wantedType(path: string, type: HostPathType): Promise<HostPathType> {
   const isMissing = type === '' && (await stat(path).catch(() => undefined)) === undefined;
   return isMissing ? 'DirectoryOrCreate' : type;
 }
 
-/** `place`: pods get what is there, as it is. */
+/** Classifies the volume's path. `place` means that pods get the path as it is. */
 async function makeOf(volume: MachineVolume): Promise<'place' | 'device' | 'image'> {
   const { path, type } = pathOf(volume);
   const found = await stat(path).catch((error: NodeJS.ErrnoException) => {
@@ -120,7 +122,7 @@ async function makeOf(volume: MachineVolume): Promise<'place' | 'device' | 'imag
 
 const optionsOf = (options: readonly string[]) => (options.length === 0 ? [] : ['-o', options.join(',')]);
 
-/** What `mount` does not do is for users to read: an option that is unknown, a server that is away. */
+/** Reports mount failures to the user, such as an unknown option or an unreachable server. */
 async function mountAt(point: string, args: readonly string[]): Promise<void> {
   await mkdir(point, { recursive: true, mode: PRIVATE });
   await mount(...args, point).catch((error: Error) => {
@@ -128,7 +130,7 @@ async function mountAt(point: string, args: readonly string[]): Promise<void> {
   });
 }
 
-/** Shows a directory or a device at another place. */
+/** Bind-mounts a directory or a device. */
 async function bind(source: string, target: string, isDirectory?: boolean): Promise<void> {
   if (await isMounted(target)) return;
   await mkdir(dirname(target), { recursive: true, mode: PRIVATE });
@@ -138,7 +140,7 @@ async function bind(source: string, target: string, isDirectory?: boolean): Prom
   await mount('--bind', source, target);
 }
 
-/** A directory has no mount of its own that could bear the options. */
+/** Applies the options to the bind mount, because a plain directory has no mount of its own. */
 async function bindWith(directory: string, target: string, options: readonly string[]): Promise<void> {
   await bind(directory, target);
   if (options.length === 0) return;
@@ -147,7 +149,7 @@ async function bindWith(directory: string, target: string, options: readonly str
   });
 }
 
-/** Takes a mount away, and then the place where it was: only ever one that is empty. */
+/** Unmounts the target and removes the mount point if it is empty. */
 export async function unbind(target: string): Promise<void> {
   await unmount(target);
   const left = await lstat(target).catch((error: NodeJS.ErrnoException) => {

@@ -1,15 +1,15 @@
-// Keeps a directory to its size where the file system counts by project, as ext4 and XFS do when they are mounted with
-// `prjquota`. The project has the number of the directory's inode, which no other directory there has. Where nobody
-// counts, or the machine lacks the program, the directory is as large as the disk.
+// Limits a directory's size with project quotas, which ext4 and XFS support when mounted with `prjquota`. The project
+// ID is the directory's inode number, which is unique on the file system. Without project quotas or setquota(8), the
+// directory can fill the disk.
 import { stat } from 'node:fs/promises';
 import { runProgram } from '../runtime/programs.ts';
 
 const COUNTED = /(^|,)prjquota(,|$)/;
-/** Projects are 32 bits wide, and some file systems' inodes more. */
+/** Project IDs have 32 bits, and inode numbers can have more. */
 const PROJECTS = 2 ** 32;
 const NOT_FOUND = 127;
 
-/** Where the directory's file system is mounted; undefined when it does not count by project. */
+/** Returns the mount point of the directory's file system, or undefined if it has no project quotas. */
 export async function countingMount(directory: string): Promise<string | undefined> {
   const wanted = ['--noheadings', '--output', 'OPTIONS,TARGET', '--target', directory];
   const { stdout } = await runProgram('findmnt', wanted);
@@ -23,7 +23,7 @@ export async function limitDirectory(mountPoint: string, path: string, sizeBytes
   const limited = await runProgram('setquota', ['-P', project, '0', kibibytes, '0', '0', mountPoint]);
   if (limited.exitCode === NOT_FOUND) return;
   if (limited.exitCode !== 0) throw new Error(`setquota failed: ${limited.stderr.trim()}`);
-  // What is made in it from now on belongs to the project, too.
+  // `+P` makes new files inherit the project.
   const { exitCode, stderr } = await runProgram('chattr', ['-p', project, '+P', path]);
   if (exitCode !== 0) throw new Error(`chattr failed: ${stderr.trim()}`);
 }

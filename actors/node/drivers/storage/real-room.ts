@@ -1,21 +1,21 @@
-// The room that images have on their disk. Each is promised all that it may come to hold, and takes that at once where
-// the file system lets it (fallocate). What is promised and not taken is counted, so that no other image gets it: where
-// that cannot be, and after a pod has given room back, as fstrim and mkfs do on a loop device.
+// Reserves disk space for images. Each image reserves its full size, and allocates it immediately if the file system
+// supports fallocate. Space that is reserved but not allocated is counted, so that no other image gets it. This happens
+// without fallocate, and after fstrim or mkfs discards blocks on a loop device.
 import { readdirSync, statfsSync, statSync, truncateSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { VolumeProblem } from '../../ports/volumes.ts';
 import { runProgram } from '../runtime/programs.ts';
 
-/** As `stat` counts them. */
+/** The unit of the block count in `stat`. */
 const BLOCK_BYTES = 512;
 const OWNER_WRITES = 0o200;
-/** Only some file systems have to write what they reserve. */
+/** Allows for file systems that must write the blocks they allocate. */
 const TAKE_WITHIN_MS = 600_000;
 
-/** Makes the file this large, or leaves it as it is. Errors: VolumeProblem when the disk lacks what it is to take. */
+/** Extends the file to this size if it is smaller. Errors: VolumeProblem if the disk lacks the space. */
 export function promiseRoom(path: string, sizeBytes: number): void {
-  // Without a pause: nobody else counts the same room.
+  // Synchronous, so that concurrent reservations cannot count the same free space.
   const { bavail, bsize } = statfsSync(dirname(path));
   const others = readdirSync(dirname(path)).filter((name) => name !== basename(path));
   const promised = others.map((name) => untakenBytes(join(dirname(path), name)));
@@ -32,14 +32,14 @@ export function promiseRoom(path: string, sizeBytes: number): void {
 
 const takenBytes = ({ blocks }: { blocks: number }) => blocks * BLOCK_BYTES;
 
-/** What an image has not taken yet. One that is only read, such as a snapshot, takes no more. */
+/** Returns the space that an image has reserved but not allocated. It is 0 for a read-only image such as a snapshot. */
 function untakenBytes(path: string): number {
   const found = statSync(path, { throwIfNoEntry: false });
   if (!found?.isFile() || (found.mode & OWNER_WRITES) === 0) return 0;
   return Math.max(0, found.size - takenBytes(found));
 }
 
-/** Takes all that was promised. Errors: VolumeProblem when somebody else has taken it meanwhile. */
+/** Allocates the reserved space. Errors: VolumeProblem if another program has used it in the meantime. */
 export async function takeRoom(path: string): Promise<void> {
   const { size, blocks } = await stat(path);
   if (takenBytes({ blocks }) >= size) return;
@@ -49,7 +49,7 @@ export async function takeRoom(path: string): Promise<void> {
   throw new VolumeProblem(`the disk cannot allocate the requested ${size} bytes: ${stderr.trim()}`);
 }
 
-/** Takes again what was given back, if the disk has it still. What the image holds can be used in any case. */
+/** Reallocates discarded blocks if the disk still has space. The image stays usable either way. */
 export async function regainRoom(path: string): Promise<void> {
   if (untakenBytes(path) === 0) return;
   try {

@@ -1,5 +1,6 @@
-// The Storage port on this machine. What it makes lies below a directory of its own, which nobody empties unasked;
-// what is mounted lies among the machine's volumes, where the container runtime sees it and the next agent finds it.
+// The real Storage adapter. Provisioned volumes are stored in a dedicated directory, which is emptied only on request.
+// Mounts are created in the node's volumes directory, where the container runtime sees them and a restarted agent finds
+// them.
 import { existsSync, readdirSync } from 'node:fs';
 import { chmod, mkdir, realpath, rename, rmdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -31,13 +32,13 @@ import { regainRoom } from './real-room.ts';
 
 const STAGED = 'staged';
 const PRIVATE = 0o700;
-/** Whoever the containers run as may write. */
+/** Writable for any container user. */
 const OPEN = 0o777;
 
 export interface RealStorageOptions {
-  /** Holds the data of volumes that are made here. */
+  /** Holds the data of the volumes provisioned on this node. */
   readonly directory: string;
-  /** Below which volumes are mounted. */
+  /** The volumes directory, below which volumes are mounted. */
   readonly volumes: Volumes;
   /** Where CSI drivers register. */
   readonly registry: string;
@@ -45,7 +46,7 @@ export interface RealStorageOptions {
   readonly trace: Trace;
 }
 
-/** Resolves when the CSI drivers that are there are known. */
+/** Resolves after the existing CSI drivers are registered. */
 export async function openStorage(options: RealStorageOptions): Promise<Storage> {
   const { directory } = options;
   for (const folder of FOLDERS) await mkdir(join(directory, folder), { recursive: true, mode: PRIVATE });
@@ -57,7 +58,7 @@ export async function openStorage(options: RealStorageOptions): Promise<Storage>
 const BUILT_IN = Object.keys(ON_THIS_NODE);
 const FOLDERS = ['local-path', 'loop'];
 
-/** Names of the volumes that were made in this directory. */
+/** Lists the volumes that were provisioned in this directory. */
 export function madeVolumes(directory: string): string[] {
   const names = (folder: string) => {
     const at = join(directory, folder);
@@ -78,7 +79,7 @@ class RealStorage implements Storage {
   private readonly drivers: CsiDrivers;
   private readonly csi: CsiVolumes;
   private readonly secrets = new DriverSecrets();
-  /** Where the disk of volumes that are directories is mounted, if it can keep them to their sizes. */
+  /** The mount point of the disk with local-path volumes, if it supports project quotas. */
   private counting: Promise<string | undefined> | undefined;
   private readonly followers = new Set<() => void>();
 
@@ -144,7 +145,7 @@ class RealStorage implements Storage {
     const path = this.pathOf(order);
     if (order.provisioner === LOOP) await forgetImage(path);
     await checkUnmounted(path);
-    // From here on it is not found any more, however long its removal takes.
+    // Rename first, so that the volume disappears immediately even if deleting it is slow.
     const gone = join(dirname(path), `.gone-${order.name}`);
     await rename(path, gone).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOENT' && error.code !== 'ENOTEMPTY') throw error;
@@ -185,7 +186,7 @@ class RealStorage implements Storage {
     const path = volume.source.local?.path;
     const isOwnImage = typeof path === 'string' && dirname(path) === join(this.directory, 'loop');
     if (isOwnImage && existsSync(path)) await regainRoom(path);
-    // It would give back the room that the image has for what is written later.
+    // `discard` would release the space that is reserved for the image.
     const mountOptions = volume.mountOptions.filter((option) => !isOwnImage || option !== 'discard');
     await this.kindOf(volume).stage({ ...volume, mountOptions }, this.placeOf(volume));
   }
@@ -217,7 +218,7 @@ class RealStorage implements Storage {
     if (volume.isBlock) return undefined;
     const told = volume.source.csi && (await this.csi.usedBytes(volume, this.volumes.absolute(path)));
     if (told !== undefined) return told;
-    // What has a file system of its own need not be counted file by file.
+    // A volume with its own file system does not need a scan of its files.
     const { staged } = this.placeOf(volume);
     return (await isMounted(staged)) ? usedOf(staged) : this.volumes.usageBytes(path);
   }
@@ -225,7 +226,7 @@ class RealStorage implements Storage {
   async unpublish(volume: MachineVolume, path: string): Promise<void> {
     const target = this.volumes.absolute(path);
     await this.kindOf(volume).unpublish(volume, { ...this.placeOf(volume), target });
-    // The pod's own folder goes with the last of its volumes.
+    // Remove the pod's directory with its last volume.
     await rmdir(dirname(target)).catch((error: NodeJS.ErrnoException) => {
       if (error.code !== 'ENOTEMPTY' && error.code !== 'ENOENT') throw error;
     });
@@ -245,7 +246,7 @@ class RealStorage implements Storage {
     if (mountPoint !== undefined) await limitDirectory(mountPoint, path, sizeBytes);
   }
 
-  /** Errors: UNSERVED when nobody here is called so. */
+  /** Whether the provisioner is a CSI driver. Errors: UNSERVED if this node does not have it. */
   private isOfDriver({ provisioner }: { provisioner: string }): boolean {
     if (!this.provisioners.includes(provisioner)) throw unknownProvisioner(provisioner);
     return !BUILT_IN.includes(provisioner);
@@ -269,14 +270,14 @@ class RealStorage implements Storage {
   }
 }
 
-/** Asked by a program, which can be given up when a server is away. */
+/** Uses df(1), because a child process can be killed if a network server is unreachable. */
 async function usedOf(mountPoint: string): Promise<number | undefined> {
   const { stdout } = await runProgram('df', ['--block-size=1', '--output=used', mountPoint]);
   const usedBytes = Number(stdout.split('\n')[1]);
   return usedBytes > 0 ? usedBytes : undefined;
 }
 
-/** Files that are others' too keep their groups, as in Kubernetes. */
+/** As in Kubernetes, `fsGroup` does not apply to shared volumes. */
 function takesGroup({ source, isBlock, accessModes }: MachineVolume): boolean {
   const { hostPath, nfs, csi } = source;
   if (isBlock || hostPath || nfs) return false;

@@ -1,5 +1,5 @@
-// A file system in memory, as much of one as volumes need: directories, files, links, and mounts of one place over
-// another. Paths are absolute. For the twin of the Volumes port and for what simulated containers see.
+// A minimal in-memory file system with directories, files, symbolic links and bind mounts. Paths are absolute. It backs
+// the in-memory Volumes adapter and the files that simulated containers see.
 import type { VolumeProblem } from '../../ports/volumes.ts';
 
 export type TreeNode =
@@ -12,17 +12,17 @@ const MOST_LINKS = 40;
 
 export class MemoryTree {
   private readonly nodes = new Map<string, TreeNode>();
-  /** Where a place is mounted: mount point to the place that is seen there. */
+  /** Mount sources by mount point. */
   private readonly mounts = new Map<string, string>();
   private detached = 0;
 
-  /** The node at a path, its links followed. */
+  /** Returns the node at a path, following symbolic links. */
   at(path: string): TreeNode | undefined {
     const real = this.real(path);
     return real === undefined ? undefined : this.nodes.get(real);
   }
 
-  /** The node itself, also when it is a link. */
+  /** Returns the node at a path without following symbolic links. */
   raw(path: string): TreeNode | undefined {
     return this.nodes.get(this.mounted(path));
   }
@@ -34,7 +34,10 @@ export class MemoryTree {
     this.nodes.set(path, node);
   }
 
-  /** Removes the path with all below it, and mounts there; not what was mounted, or is mounted elsewhere. */
+  /**
+   * Removes the path, its descendants and the mount points in it. Mount sources and data that is mounted elsewhere
+   * survive.
+   */
   remove(path: string): void {
     const prefix = `${path}/`;
     const within = (one: string) => one === path || one.startsWith(prefix);
@@ -55,7 +58,7 @@ export class MemoryTree {
     return [...this.mounts.keys()].sort();
   }
 
-  /** Where this place, or one below it, is seen. */
+  /** Returns the mount points whose source is this path or lies below it. */
   mountsOf(place: string): string[] {
     const within = (one: string) => one === place || one.startsWith(`${place}/`);
     return this.mountPoints().filter((point) => within(this.mounts.get(point)!));
@@ -70,7 +73,7 @@ export class MemoryTree {
     return [...names].sort();
   }
 
-  /** Bytes in the files below. */
+  /** Returns the total size of the files at or below the path. */
   bytes(path: string): number {
     const real = this.real(path) ?? path;
     let bytes = 0;
@@ -80,7 +83,7 @@ export class MemoryTree {
     return bytes;
   }
 
-  /** The innermost directory around the path that has a bound, with its path. */
+  /** Returns the innermost directory with a size limit that contains the path. */
   bounded(path: string): { path: string; limitBytes: number } | undefined {
     for (let at = path; at !== ''; at = at.slice(0, at.lastIndexOf('/'))) {
       const node = this.nodes.get(at);
@@ -91,14 +94,14 @@ export class MemoryTree {
     return undefined;
   }
 
-  /** The path without links and mounts; undefined when links go round, or when something on the way is no directory. */
+  /** Resolves symbolic links and mounts. Returns undefined for a loop of links. */
   real(path: string): string | undefined {
     return this.walk('', path.split('/').slice(1));
   }
 
   /**
-   * The path of `parts` below `root`, links followed as long as they stay in it. What is missing is made like its
-   * parent. Throws what `leaving` returns for a way that leads out.
+   * Resolves `parts` below `root`, following symbolic links that stay inside it. Missing directories are created with
+   * their parent's attributes. Throws the result of `escapeError` if the path escapes the root.
    */
   within(root: string, parts: readonly string[], leaving: () => VolumeProblem): string {
     const base = this.real(root) ?? root;
@@ -130,7 +133,7 @@ export class MemoryTree {
     return here;
   }
 
-  /** What is mounted somewhere outlives its name. */
+  /** Keeps mounted data accessible after its source path is removed. */
   private detach(point: string, place: string): void {
     this.detached += 1;
     const kept = `/detached/${this.detached}`;

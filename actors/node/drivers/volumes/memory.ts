@@ -1,5 +1,5 @@
-// The Volumes port in memory: for simulation and embedded clusters. It outlives an agent as a machine's disk does, is
-// as strict as the real one, and lets simulated containers read and write what they have mounted.
+// In-memory Volumes adapter for the simulation and embedded clusters. Like a disk, it outlives the agent. It validates
+// as strictly as the real adapter, and lets simulated containers read and write their mounts.
 
 import type { Mount } from '../../ports/runtime.ts';
 import { directoryMode, fileMode } from '../../ports/volume-ownership.ts';
@@ -29,14 +29,14 @@ const KINDS: Record<Made, readonly [words: string, kind: TreeNode['kind']]> = {
 };
 
 export class MemoryVolumes implements Volumes {
-  /** The whole machine, volumes included. */
+  /** The file system of the whole machine, including the volumes. */
   readonly tree = new MemoryTree();
   private trees = 0;
 
   constructor() {
     this.tree.put(ROOT, { kind: 'directory', mode: 0o700, group: 0 });
     this.tree.put('/etc/hosts', fileOf(new TextEncoder().encode(HOSTS), 0o644));
-    // What log and metrics agents expect on every Linux machine.
+    // Log and metrics agents expect these paths on every Linux machine.
     this.tree.put('/etc/machine-id', fileOf(new Uint8Array(0), 0o444));
     for (const path of ['/proc', '/sys', '/var/log'])
       this.tree.put(path, { kind: 'directory', mode: 0o755, group: 0 });
@@ -159,14 +159,14 @@ export class MemoryVolumes implements Volumes {
     this.tree.remove(this.absolute(path));
   }
 
-  /** What a container with these mounts reads at a path, as text; undefined when there is no file. */
+  /** Reads a file as a container with these mounts sees it. Returns undefined if it does not exist. */
   read(mounts: readonly Mount[], containerPath: string): string | undefined {
     const place = placeOf(mounts, containerPath);
     const content = place && this.content(place.path);
     return content && new TextDecoder().decode(content);
   }
 
-  /** A container with these mounts writes a file. Throws as the kernel would: read-only, or full. */
+  /** Writes a file as a container with these mounts. Throws the kernel's message if the mount is read-only or full. */
   write(mounts: readonly Mount[], containerPath: string, text: string): void {
     const place = placeOf(mounts, containerPath);
     if (!place) return;
@@ -204,7 +204,7 @@ export class MemoryVolumes implements Volumes {
   }
 }
 
-/** Where on the machine a container's path is: that of the innermost mount around it. */
+/** Maps a container path to its host path, using the innermost mount that contains it. */
 function placeOf(mounts: readonly Mount[], path: string): { path: string; mount: Mount } | undefined {
   const around = mounts
     .filter(({ containerPath: at }) => path === at || path.startsWith(at.endsWith('/') ? at : `${at}/`))

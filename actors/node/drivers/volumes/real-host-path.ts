@@ -1,5 +1,5 @@
-// Paths of the machine that pods ask for: what is there, and making it where the pod wants that. Links are followed,
-// since the machine's administrator made them.
+// Checks the type of a hostPath volume, and creates the path if the pod requests it. Symbolic links are followed, since
+// only the machine's administrator can create them.
 import type { Stats } from 'node:fs';
 import { chmod, mkdir, open, stat } from 'node:fs/promises';
 import { type HostPathType, VolumeProblem } from '../../ports/volumes.ts';
@@ -42,7 +42,7 @@ async function makeDirectory(path: string): Promise<void> {
   }
 }
 
-/** Its folder must exist, as in Kubernetes. */
+/** As in Kubernetes, the parent directory must exist. */
 async function makeFile(path: string): Promise<void> {
   try {
     const file = await open(path, 'a', FILE_MODE);

@@ -1,22 +1,25 @@
-// Finds a path within a volume step by step, so that nobody who can write to the volume can lead it out: every step
-// opens one name in a directory that is held open already, without following a link; links are read and walked the
-// same way, and `..` in them never climbs above the volume. What was found stays held until it is mounted: swapping a
-// directory for a link in between changes nothing.
+// Resolves a subPath one component at a time, so that a container that can write to the volume cannot redirect it
+// outside. Each step opens one name relative to an open directory handle, without following symbolic links. Links are
+// read and resolved the same way, and `..` cannot leave the volume. The result stays open until it is mounted, so
+// replacing a directory with a link in the meantime has no effect.
 import { constants } from 'node:fs';
 import { type FileHandle, mkdir, open, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { partsOf } from '../../ports/volume-paths.ts';
 import { VolumeProblem } from '../../ports/volumes.ts';
 
-/** Only the place of a file, without the right to read it. Node has no name for it; the number is Linux's. */
+/** Linux's flag for opening a path without read access. Node has no constant for it. */
 const O_PATH = 0o10000000;
 const FLAGS = O_PATH | constants.O_NOFOLLOW;
 const MOST_LINKS = 40;
 
-/** Where a held file is, whatever its name has become. */
+/** Returns a path to an open file that stays valid if the file is renamed. */
 export const heldPath = (handle: FileHandle): string => `/proc/self/fd/${handle.fd}`;
 
-/** The file or directory at `subPath` of the volume, held open; missing directories are made like their parent. */
+/**
+ * Opens the file or directory at `subPath` of the volume. Missing directories are created with their parent's mode and
+ * owner.
+ */
 export async function holdSubPath(volume: string, subPath: string): Promise<FileHandle> {
   const walk = new Walk(subPath);
   try {
@@ -30,7 +33,7 @@ export async function holdSubPath(volume: string, subPath: string): Promise<File
 
 class Walk {
   private readonly subPath: string;
-  /** The way from the volume to here. */
+  /** The open handles from the volume root to the current position. */
   private readonly way: FileHandle[] = [];
   private links = 0;
 
@@ -51,7 +54,7 @@ class Walk {
     }
   }
 
-  /** Enters `name`; a link is not entered, its parts are returned to be walked instead. */
+  /** Enters `name`. For a symbolic link, returns the components of its target instead. */
   private async step(name: string): Promise<string[]> {
     const here = join(heldPath(this.way.at(-1)!), name);
     const found = await this.opened(here);
@@ -62,7 +65,7 @@ class Walk {
     }
     await found.close();
     this.links += 1;
-    // Somebody who puts something else there between the two looks gets it looked at the next time.
+    // The link can be replaced between the open and the read. Fail, so that the next attempt resolves it again.
     const target = await readlink(here).catch(() => {
       throw new VolumeProblem(`subPath "${this.subPath}" changed while it was being resolved`);
     });
@@ -89,7 +92,7 @@ class Walk {
     return open(path, FLAGS);
   }
 
-  /** A directory just made gets its parent's mode and owner, through a handle that cannot be a link. */
+  /** Gives a new directory its parent's mode and owner, through a handle that does not follow links. */
   private async make(path: string, mode: number, uid: number, gid: number): Promise<void> {
     const made = await open(path, constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW);
     try {
@@ -111,7 +114,7 @@ class Walk {
     );
   }
 
-  /** Hands over what was found. */
+  /** Returns the final handle, which the caller must close. */
   take(): FileHandle {
     return this.way.pop()!;
   }

@@ -1,6 +1,6 @@
-// A directory of files that changes all at once. The files lie in a directory of their own, `..data` is a link to it,
-// and what users see are links through `..data`: renaming a new link over `..data` is the only step that readers can
-// notice. Whatever a crash leaves half done is not pointed at, and goes with the next change.
+// Updates a directory of files atomically. The files are written to a hidden directory that the link `..data` points
+// to, and the visible entries are links through `..data`. Renaming a new link over `..data` is the only step that
+// readers can observe. A tree left by a crash is unreferenced, and the next update removes it.
 import {
   chmod,
   chown,
@@ -24,7 +24,7 @@ const DATA = '..data';
 const NEXT_DATA = '..data_tmp';
 const DIRECTORY_MODE = 0o755;
 
-/** True when something changed. The directory must exist. */
+/** Returns true if anything changed. The directory must exist. */
 export async function publishTree(
   root: string,
   payload: Payload,
@@ -69,7 +69,7 @@ async function own(path: string, mode: number, group: number | undefined): Promi
   await chmod(path, mode);
 }
 
-/** True when the tree is what the payload says, to the mode of each file. */
+/** Whether the tree matches the payload, including each file's mode and group. */
 async function holds(tree: string, payload: Payload, group: number | undefined): Promise<boolean> {
   const found = await filesBelow(tree).catch(() => undefined);
   if (found?.length !== payload.size) return false;
@@ -132,7 +132,7 @@ async function link(layout: Layout, folder: string, paths: readonly string[]): P
   return isChanged;
 }
 
-/** Removes trees that nothing points at. */
+/** Removes the trees that `..data` does not point to. */
 async function sweep(root: string): Promise<void> {
   const current = await readlink(join(root, DATA));
   for (const name of await readdir(root)) {

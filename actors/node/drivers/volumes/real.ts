@@ -1,6 +1,6 @@
-// The Volumes port on a directory of the machine. The directory is mounted on itself and shared, so that the agent and
-// a container runtime in another mount namespace see each other's mounts in it, and the mounts outlive the agent.
-// Below `memory` lies one file system in memory for what must never be on a disk.
+// The real Volumes adapter, rooted in a directory. The directory is bind-mounted on itself with shared propagation, so
+// that the agent and a container runtime in another mount namespace see each other's mounts, and the mounts outlive the
+// agent. `memory` is a tmpfs for data that must never be written to disk.
 import { constants } from 'node:fs';
 import {
   chmod,
@@ -37,8 +37,8 @@ import { publishTree } from './real-tree.ts';
 const PRIVATE = 0o700;
 
 /**
- * Opens the directory, making and mounting what is missing. Needs root. Errors: the machine's own. A runtime that was
- * there before, listening on `socket`, may not see what is mounted: volumes that need it are then refused.
+ * Opens the directory, creating and mounting it if needed. Requires root, and passes system errors through. An existing
+ * runtime that listens on `socket` may not see the mounts; volumes that need them are then rejected.
  */
 export async function openVolumes(directory: string, socket?: string): Promise<Volumes> {
   await mkdir(directory, { recursive: true, mode: PRIVATE });
@@ -52,7 +52,7 @@ export async function openVolumes(directory: string, socket?: string): Promise<V
   return new RealVolumes(root, isSeen);
 }
 
-/** Unmounts and removes all there is. Idempotent. */
+/** Unmounts and removes the whole directory. Idempotent. */
 export async function removeVolumes(directory: string): Promise<void> {
   const root = await realpath(directory).catch(() => undefined);
   if (root === undefined) return;
@@ -62,7 +62,7 @@ export async function removeVolumes(directory: string): Promise<void> {
 
 class RealVolumes implements Volumes {
   private readonly root: string;
-  /** The runtime sees what is mounted here. */
+  /** Whether the runtime sees the mounts in this directory. */
   readonly isSeen: boolean;
 
   constructor(root: string, isSeen: boolean) {
@@ -85,7 +85,7 @@ class RealVolumes implements Volumes {
     const found = await lstat(target).catch(whenMissing(undefined));
     if (found?.isDirectory()) return false;
     await mkdir(dirname(target), { recursive: true, mode: PRIVATE });
-    // Made whole beside its place: a crash in between must not leave one with another mode.
+    // Prepare the directory under a temporary name, so that a crash cannot leave it with the wrong mode.
     const made = `${target}.new`;
     await rm(made, { recursive: true, force: true });
     await mkdir(made, { mode: PRIVATE });
@@ -135,7 +135,7 @@ class RealVolumes implements Volumes {
     else await mkdir(target, { recursive: true });
   }
 
-  /** Readable by every user of a container, whatever the agent's umask is. */
+  /** Creates parent directories that every container user can read, regardless of the agent's umask. */
   private async makeParents(path: string): Promise<void> {
     const parent = dirname(this.absolute(path));
     const first = await mkdir(parent, { recursive: true });
@@ -153,7 +153,8 @@ class RealVolumes implements Volumes {
       await rm(place, { recursive: true, force: true });
       if (wanted.isDirectory()) await mkdir(place, { mode: PRIVATE });
       else await writeFile(place, '', { mode: 0o600 });
-      // By the number of the open file, in the words of another process, and taken as it is.
+      // Mount by file descriptor. mount(8) is another process, so the path needs this PID and must not be
+      // canonicalized.
       const here = heldPath(held).replace('self', String(process.pid));
       await mount('--no-canonicalize', '--bind', here, place);
       const got = await stat(place);
@@ -189,14 +190,14 @@ class RealVolumes implements Volumes {
     return readFile(path).catch(whenMissing(undefined));
   }
 
-  /** As du counts: blocks, each file once, files that vanish meanwhile left out. */
+  /** Counts like du: allocated blocks, each file once, skipping files that are deleted during the scan. */
   async usageBytes(path: string): Promise<number> {
     const target = this.absolute(path);
     const { stdout, stderr, exitCode } = await runProgram('du', ['-sx', '--block-size=1', '--', target]);
     const bytes = Number.parseInt(stdout, 10);
     if (Number.isSafeInteger(bytes)) return bytes;
     if (!(await lstat(target).catch(whenMissing(undefined)))) return 0;
-    // One that was cut off says nothing, and nothing is not 0.
+    // A killed du prints nothing, which must not be read as 0.
     throw new Error(`du failed: ${stderr.trim() || `exit code ${exitCode}`}`);
   }
 
@@ -204,7 +205,7 @@ class RealVolumes implements Volumes {
     return (await readdir(this.absolute(path)).catch(whenMissing([]))).sort();
   }
 
-  /** A container would find an empty directory instead. */
+  /** Throws if the runtime cannot see the mounts, because a container would get an empty directory. */
   private mustBeSeen(): void {
     if (this.isSeen) return;
     throw new VolumeProblem(

@@ -1,20 +1,22 @@
-// From the virtual services that there are to those that are wanted, as the lines that `ipvsadm -R` reads. ip_vs has no
-// transactions, so what is new comes before what goes: at no moment a Service that has pods is without any. Pure.
+// Computes the `ipvsadm -R` commands that turn the current virtual services into the desired ones. IPVS has no
+// transactions, so additions come before removals, and a Service that has endpoints is never left without a target.
+// Pure.
 import type { Virtual, Virtuals } from './virtual.ts';
 
 const NONE: Virtual = { how: '', targets: new Map() };
 
 /**
- * What is to be there by now. A target that goes keeps its TCP connections: first it gets no new ones, and goes when it
- * is seen without any. Over UDP nobody says when a conversation ends, so that its clients are led anew at once.
+ * Returns the desired virtual services plus the targets that are still draining. A removed TCP target first gets weight
+ * 0, and is deleted once it has no connections. UDP has no connection end to wait for, so its clients are rerouted
+ * immediately.
  */
 export function settled(is: Virtuals, wanted: Virtuals, busy: ReadonlySet<string>): Virtuals {
   const all = new Map(wanted);
   for (const [key, { how, targets }] of is) {
-    // `dh` refuses the clients of a target without weight.
+    // The `dh` scheduler rejects the clients of a target with weight 0.
     if (!key.startsWith('tcp ') || how.startsWith('dh')) continue;
     const now = wanted.get(key);
-    // Of a Service that is gone itself, nobody is on the way to a target any more.
+    // If the Service itself is deleted, no new connection can be in flight to its targets.
     const isBusy = (target: string, weight: number) =>
       (now !== undefined && weight > 0) || busy.has(`${key} ${target}`);
     const leaving = [...targets].filter(
@@ -27,7 +29,7 @@ export function settled(is: Virtuals, wanted: Virtuals, busy: ReadonlySet<string
   return all;
 }
 
-/** Empty when nothing differs. */
+/** Returns an empty string if nothing differs. */
 export function changeText(is: Virtuals, wanted: Virtuals): string {
   const made: string[] = [];
   const gone: string[] = [];

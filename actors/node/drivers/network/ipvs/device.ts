@@ -1,22 +1,22 @@
-// The device that bears the addresses of Services, so that the kernel takes packets for them as its own and hands them
-// to ip_vs. Nothing is ever sent through it. Pure.
+// The dummy interface that holds Service IPs, so that the kernel treats their packets as local and passes them to IPVS.
+// No traffic is sent through it. Pure.
 
-/** An interface's name has at most 15 bytes: `troupe0123456ab` → `trou0123456abvs`. */
+/** Interface names are limited to 15 bytes: `troupe0123456ab` → `trou0123456abvs`. */
 export function deviceOf(bridge: string): string {
   return bridge.length <= 13 ? `${bridge}vs` : `${bridge.slice(0, 4)}${bridge.slice(-9)}vs`;
 }
 
 const DEVICE = /^trou\w+vs$/;
 
-/** Of any node on this machine. */
+/** Whether the interface is the IPVS device of any node on this machine. */
 export function isServiceDevice(name: string): boolean {
   return DEVICE.test(name);
 }
 
 export interface Addresses {
-  /** On the device: those of Services. */
+  /** The Service IPs on the dummy interface. */
   readonly services: ReadonlySet<string>;
-  /** On all others: where node ports are. */
+  /** The addresses of all other interfaces, which serve node ports. */
   readonly node: readonly string[];
 }
 
@@ -26,7 +26,7 @@ interface Link {
   readonly addr_info?: readonly { readonly local?: string }[];
 }
 
-/** From the JSON of `ip -4 address show`. Throws when the text is none. */
+/** Parses the JSON output of `ip -4 address show`. Throws on invalid JSON. */
 export function addressesFrom(text: string, device: string): Addresses {
   const links = JSON.parse(text || '[]') as readonly Link[];
   const on = (chosen: readonly Link[]) =>
@@ -40,7 +40,7 @@ export function addressesFrom(text: string, device: string): Addresses {
   };
 }
 
-/** That of the first node that made one, from the JSON of `ip link show`. */
+/** Returns the oldest IPVS device of any node, given the JSON output of `ip link show`. */
 export function firstDevice(text: string): string | undefined {
   const links = JSON.parse(text || '[]') as readonly Link[];
   const [first] = links
@@ -49,7 +49,7 @@ export function firstDevice(text: string): string | undefined {
   return first?.ifname;
 }
 
-/** The lines that `ip -batch` reads; empty when nothing differs. */
+/** Returns the `ip -batch` commands that update the device's addresses, or an empty string if nothing differs. */
 export function addressText(device: string, is: ReadonlySet<string>, wanted: ReadonlySet<string>): string {
   const made = [...wanted].filter((ip) => !is.has(ip)).map((ip) => `address add ${ip}/32 dev ${device}\n`);
   const gone = [...is].filter((ip) => !wanted.has(ip)).map((ip) => `address delete ${ip}/32 dev ${device}\n`);

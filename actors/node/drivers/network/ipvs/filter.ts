@@ -1,34 +1,35 @@
-// The nftables table beside ip_vs, which knows nothing of who asks: who may come in, who has to bear the node's own
-// address so that answers come back this way, and what is refused. Written as a whole whenever it differs. It also says
-// which virtual services are this node's, since ip_vs has one list for everybody. Pure.
+// The nftables table that complements IPVS with the rules that depend on the client: which sources are allowed, which
+// are masqueraded so that replies return through this node, and which packets are rejected. It also records which
+// virtual services belong to this node, because the IPVS table is shared by the whole machine. The table is rewritten
+// whole on every change. Pure.
 import type { PortRoute, PortRoutes } from '../../../ports/proxy.ts';
 import { fromOthers, tableOf } from '../nftables/frame.ts';
 import { serviceAddresses, type Virtuals } from './virtual.ts';
 
-/** Marks packets that are to bear the node's own address, as kube-proxy does. */
+/** Marks packets for masquerading, as in kube-proxy. */
 const MARK = '0x4000';
 const PLACE = 'ipv4_addr . inet_proto . inet_service';
-/** The set of the virtual services that are this node's. */
+/** The name of the set that lists this node's virtual services. */
 export const OWNED = 'virtual-services';
 
 export interface FilterOptions {
   readonly bridge: string;
-  /** All pods of the cluster. */
+  /** The cluster CIDR. */
   readonly podNetwork: string;
-  /** Those of the node. */
+  /** The node's pod CIDR. */
   readonly own: string;
-  /** False where the kernel does not show bridged packets to it. */
+  /** False if the kernel does not pass bridged packets to netfilter. */
   readonly seesBridged: boolean;
 }
 
 export interface Led {
   readonly routes: PortRoutes;
   readonly virtuals: Virtuals;
-  /** Those that the node takes packets for. */
+  /** The Service IPs that the node accepts packets for. */
   readonly addresses: ReadonlySet<string>;
 }
 
-/** The table in the place of whatever is there. */
+/** Returns the script that replaces the whole table. */
 export function filterText(options: FilterOptions, { routes, virtuals, addresses }: Led): string {
   const { bridge, podNetwork } = options;
   const table = tableOf(bridge);
@@ -63,9 +64,9 @@ export function filterText(options: FilterOptions, { routes, virtuals, addresses
     collection('map node-ports', 'inet_proto . inet_service : verdict', all.flatMap(verdictsOnNode)),
     chain('services', [
       'ip daddr . meta l4proto . th dport vmap @services',
-      // A port that the Service does not have.
+      // Reject ports that the Service does not expose.
       'ip daddr @addresses goto refuse',
-      // Of a Service that is gone while connections to it still stand: it is nobody's for all others.
+      // Drop new connections to a deleted Service whose existing connections are still draining.
       'ip daddr @leaving drop',
       'fib daddr type local ip daddr != 127.0.0.0/8 meta l4proto . th dport vmap @node-ports',
     ]),
@@ -77,7 +78,8 @@ export function filterText(options: FilterOptions, { routes, virtuals, addresses
 function hooks({ bridge, own, seesBridged }: FilterOptions): string[] {
   const begins = ['ct state new jump services'];
   return [
-    // Their own cluster has led them by now; what is left of them must not get here, where ip_vs leads everybody.
+    // Pods of another cluster on this machine were already routed by that cluster's rules. Their remaining packets must
+    // not reach IPVS, which ignores the source.
     chain('leave-to-others', [
       'ip daddr . meta l4proto . th dport @virtual-services drop',
       'ip daddr @addresses drop',
@@ -87,7 +89,7 @@ function hooks({ bridge, own, seesBridged }: FilterOptions): string[] {
       `ct state new ${fromOthers(bridge)} goto leave-to-others`,
       ...begins,
     ]),
-    // ip_vs leads what the node itself sends at -99.
+    // IPVS handles locally generated packets at priority -99.
     chain('lead-own', ['type filter hook output priority -150; policy accept;', ...begins]),
     chain('translate-sources', [
       'type nat hook postrouting priority 100; policy accept;',
@@ -128,7 +130,7 @@ function guarding(route: PortRoute): string[] {
   return [...route.sourceRanges.map((range) => `ip saddr ${range} goto ${outside(route)}`), 'drop'];
 }
 
-/** Says that these are this node's, too, before there are any. */
+/** Returns the script that records virtual services as owned by this node, before they are created. */
 export function owningText(bridge: string, keys: readonly string[]): string {
   const set = `ip ${tableOf(bridge)} ${OWNED}`;
   return `add table ip ${tableOf(bridge)}
@@ -137,7 +139,7 @@ add element ${set} { ${keys.map(placeOf).join(', ')} }
 `;
 }
 
-/** Virtual services of this node, from what nft lists of their set. */
+/** Parses this node's virtual services from nft's listing of the set. */
 export function ownedFrom(listing: string): Set<string> {
   const found = listing.matchAll(/(\d+(?:\.\d+){3}) \. (tcp|udp|6|17) \. (\d+)/g);
   const protocols: Readonly<Record<string, string>> = { 6: 'tcp', 17: 'udp' };

@@ -1,4 +1,5 @@
-// The kernel's ip_vs, a node's device and its filter, by ipvsadm(8), ip(8) and nft(8). Decides nothing.
+// Reads and writes the IPVS table, the node's dummy interface and its nftables filter, using ipvsadm(8), ip(8) and
+// nft(8). The caller decides what to write.
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import { type ProgramResult, runProgram } from '../../runtime/programs.ts';
 import { tableOf } from '../nftables/frame.ts';
@@ -21,9 +22,9 @@ const USED_BY_OTHERS: Lack = {
 };
 
 export interface Filter {
-  /** As it was written. */
+  /** The script that was applied. */
   readonly text: string;
-  /** As nft lists it since. */
+  /** nft's listing of the table right after the write. */
   readonly listing: string;
 }
 
@@ -41,8 +42,8 @@ export class IpvsKernel {
   }
 
   /**
-   * Makes the machine's one list of virtual services this node's, if no other node has an older device. Resolves to why
-   * it cannot be. With `isShared` others than nodes may have virtual services, too.
+   * Acquires the machine's single IPVS table for this node, unless another node has an older device. Resolves to the
+   * problem if that fails. `isShared` allows virtual services of programs other than Troupe.
    */
   async claim({ isShared }: { readonly isShared: boolean }): Promise<Lack | undefined> {
     const lack = await ipvsLack(this.run);
@@ -55,14 +56,14 @@ export class IpvsKernel {
     return firstDevice(links) === this.device ? undefined : LED_BY_ANOTHER;
   }
 
-  /** Makes what all Services share; resolves to whether the kernel shows bridged packets to the filter. */
+  /** Sets up what all Services share. Resolves to whether the kernel passes bridged packets to netfilter. */
   async prepare(): Promise<boolean> {
     const lack = await this.claim({ isShared: true });
     if (lack) throw lackError(lack);
     return (await this.run('cat', [SEES_BRIDGED])).stdout.trim() === '1';
   }
 
-  /** Has the kernel's settings as they are needed; `isAsked`: neighbours may ask for addresses of Services. */
+  /** Applies the required kernel settings. `isAsked` means that neighbours may send ARP requests for Service IPs. */
   async set(isAsked: boolean): Promise<void> {
     await this.keepSettings(settingsFor(isAsked));
   }
@@ -80,18 +81,18 @@ export class IpvsKernel {
     if (text !== '') await this.must('ip', ['-batch', '-'], text);
   }
 
-  /** Those that this node has made, as keys. */
+  /** Returns the keys of the virtual services that this node created. */
   async owned(): Promise<Set<string>> {
     const { stdout } = await this.run('nft', ['-n', 'list', 'set', 'ip', this.table, OWNED]);
     return ownedFrom(stdout);
   }
 
-  /** So that these are known for this node's whatever happens once they are made. */
+  /** Records ownership before the virtual services are created, so that a crash cannot orphan them. */
   async own(keys: readonly string[]): Promise<void> {
     if (keys.length > 0) await this.must('nft', ['-f', '-'], owningText(this.bridge, keys));
   }
 
-  /** What there is of these. */
+  /** Lists the existing virtual services among these keys. */
   async listed(keys: ReadonlySet<string>): Promise<Listed> {
     const { virtuals, busy } = listed(await this.must('ipvsadm', ['-L', '-n']));
     return { virtuals: new Map([...virtuals].filter(([key]) => keys.has(key))), busy };
@@ -100,7 +101,7 @@ export class IpvsKernel {
   async lead(change: string): Promise<void> {
     if (change === '') return;
     const result = await this.run('ipvsadm', ['-R'], change);
-    // It goes on after a line that is refused, and ends as if nothing had been.
+    // `ipvsadm -R` continues after a rejected line and still exits with 0.
     if (result.exitCode !== 0 || result.stderr.trim() !== '') throw refusal('ipvsadm', result);
   }
 
@@ -109,12 +110,12 @@ export class IpvsKernel {
     return { text, listing: await this.filterListing() };
   }
 
-  /** Empty when there is no such table. */
+  /** Returns an empty string if the table does not exist. */
   async filterListing(): Promise<string> {
     return (await this.run('nft', ['list', 'table', 'ip', this.table])).stdout;
   }
 
-  /** Takes away all but the filter. Idempotent. */
+  /** Removes everything except the filter table. Idempotent. */
   async remove(): Promise<void> {
     if (!(await this.hasDevice())) return;
     const { virtuals } = await this.listed(await this.owned());

@@ -1,4 +1,4 @@
-// What a machine lacks to lead packets by ip_vs.
+// Checks the prerequisites for proxying Services with IPVS.
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import type { Run } from '../real-routes.ts';
 
@@ -15,7 +15,7 @@ const NO_KERNEL: Lack = {
 };
 const NO_PROGRAM: Lack = { found: 'ipvsadm is not installed', cure: 'apt-get install ipvsadm' };
 
-/** Undefined: nothing. Has the kernel load ip_vs where it can and that is of use. */
+/** Returns the missing prerequisite, or undefined if there is none. Loads the ip_vs module if ipvsadm is installed. */
 export async function ipvsLack(run: Run): Promise<Lack | undefined> {
   const isThere = async () => (await run('cat', [LISTING])).exitCode === 0;
   const hasProgram = (await run('ipvsadm', ['--version'])).exitCode !== 127;

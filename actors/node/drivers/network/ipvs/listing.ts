@@ -1,4 +1,4 @@
-// Reads what `ipvsadm -L -n` prints: virtual services, targets, and how many connections each target has. Pure.
+// Parses the output of `ipvsadm -L -n`: virtual services, their targets and each target's connection count. Pure.
 import type { Virtual } from './virtual.ts';
 
 export interface Listed {
@@ -10,12 +10,12 @@ export interface Listed {
 const SERVICE = /^(TCP|UDP) +(\S+) (.+?) *$/;
 const TARGET = /^ +-> (\S+) +Masq +(\d+) +(\d+) +(\d+)/;
 
-/** Whether there are any virtual services, whosever they are. */
+/** Whether any virtual service exists, regardless of its owner. */
 export function isUsed(text: string): boolean {
   return /^(TCP|UDP|SCTP|FWM) /m.test(text);
 }
 
-/** Virtual services that are known by a mark, and targets that are not translated, are nobody's of ours. */
+/** Ignores firewall-mark services and targets that do not use NAT, since Troupe creates neither. */
 export function listed(text: string): Listed {
   const virtuals = new Map<string, Virtual>();
   const busy = new Set<string>();

@@ -1,9 +1,9 @@
-// The PacketRules port by ip_vs, beside the adapter that does all by nftables: virtual services in the kernel, their
-// addresses on a device of the node's own, and a table of nftables for what depends on who asks. What is there is read
-// at the start, and whenever something failed or was not as it should be; only what differs is written.
+// The IPVS adapter for the PacketRules port, an alternative to the nftables adapter. It maintains virtual services,
+// their addresses on the node's dummy interface, and an nftables table for rules that depend on the client. It reads
+// the kernel's state at startup, after a failure and after drift, and writes only the differences.
 //
-// ip_vs cannot change several things at once. So a port gets its pods before the filter lets anybody in, and an address
-// last; what fails midway is put right by the next `keep`.
+// IPVS has no transactions. A Service port therefore gets its targets first, then its filter rules, and its address
+// last. The next `keep` repairs a partial update.
 import { POD_NETWORK } from '../../../../../schemas/addresses.ts';
 import type { PacketRules, PortRoute, PortRoutes } from '../../../ports/proxy.ts';
 import { runProgram } from '../../runtime/programs.ts';
@@ -16,12 +16,12 @@ import { type Filter, IpvsKernel } from './kernel.ts';
 import { addressesOf, ledOverUdp, type Scheduler, type Virtuals, virtualsOf } from './virtual.ts';
 
 export interface IpvsRulesOptions {
-  /** The node's bridge, from whose name all others follow. */
+  /** The node's bridge. The device and table names are derived from it. */
   readonly bridge: string;
   /** The cluster's pod network. Default: `10.244.0.0/16`. */
   readonly podNetwork?: string;
   readonly scheduler: Scheduler;
-  /** Default: in the network namespace of this process. */
+  /** Default: runs programs in the network namespace of this process. */
   readonly run?: Run;
 }
 
@@ -30,7 +30,7 @@ interface Known extends Pick<Addresses, 'services' | 'node'> {
   readonly routes: PortRoutes;
   readonly virtuals: Virtuals;
   readonly filter: Filter;
-  /** Neighbours may ask for addresses of Services. */
+  /** Neighbours may send ARP requests for Service IPs. */
   readonly isAsked: boolean;
 }
 
@@ -39,7 +39,7 @@ export class IpvsPacketRules implements PacketRules {
   private readonly kernel: IpvsKernel;
   private readonly flows: Flows;
   private seesBridged = false;
-  /** What the kernel has; undefined: it is to be asked. */
+  /** The cached kernel state. Undefined if it must be read again. */
   private known: Known | undefined;
 
   constructor(options: IpvsRulesOptions) {
@@ -50,7 +50,7 @@ export class IpvsPacketRules implements PacketRules {
 
   async keep(own: string, routes: PortRoutes): Promise<readonly string[]> {
     const { kernel, known } = this;
-    // If anything fails from here on, the kernel is asked next time.
+    // If a step below fails, the next call reads the kernel's state.
     this.known = undefined;
     if (!known) this.seesBridged = await kernel.prepare();
     const isAsked = [...routes.values()].some(isOutside);
@@ -71,7 +71,7 @@ export class IpvsPacketRules implements PacketRules {
     const filter = text === known?.filter.text ? known.filter : await kernel.writeFilter(text);
     await kernel.bind(services, addresses);
     this.known = { own, routes, virtuals, filter, node, services: addresses, isAsked };
-    // ip_vs leads whatever comes; but the kernel gives a flow that it knows already no other sender.
+    // IPVS routes every packet, but conntrack does not change the source translation of an existing flow.
     return this.flows.follow(routes);
   }
 
@@ -80,7 +80,7 @@ export class IpvsPacketRules implements PacketRules {
     if (!known) return false;
     const { node, services } = await kernel.addresses();
     if (node.join() !== known.node.join()) {
-      // The node has got another address, which is nobody's fault: its node ports follow.
+      // The node's addresses changed. That is not drift: move the node ports to the new addresses.
       this.known = undefined;
       await this.keep(known.own, known.routes);
       return true;
@@ -95,7 +95,7 @@ export class IpvsPacketRules implements PacketRules {
     return isWhole;
   }
 
-  /** Resolves to what there is by now. */
+  /** Updates the virtual services and resolves to the resulting state. */
   private async lead(
     owned: ReadonlySet<string>,
     known: Virtuals | undefined,
@@ -113,12 +113,12 @@ export class IpvsPacketRules implements PacketRules {
   }
 }
 
-/** Whether it has addresses that are not the cluster's alone. */
+/** Whether the route has external IPs or load balancer IPs. */
 function isOutside({ externalIPs, balancerIPs }: PortRoute): boolean {
   return externalIPs.length + balancerIPs.length > 0;
 }
 
-/** Whether it matters who still has connections. */
+/** Whether a target is draining or a virtual service is being removed, so that connection counts are needed. */
 function isLeaving(known: Virtuals, wanted: Virtuals): boolean {
   return [...known].some(([key, { targets }]) => !wanted.has(key) || [...targets.values()].includes(0));
 }

@@ -1,28 +1,28 @@
-// Settings of the kernel that ip_vs needs otherwise than they mostly are. What they were is the alias of the node's
-// device, from where the next agent knows it, and comes back when they are needed no more.
+// The kernel settings that IPVS mode changes from their usual defaults. The original values are saved in the alias of
+// the node's dummy interface, where a restarted agent finds them, and are restored when no longer needed.
 import type { Run } from '../real-routes.ts';
 
 const PATHS = {
-  /** What ip_vs leads is translated by nftables, too. */
+  /** Lets nftables apply NAT to connections that IPVS routes. */
   conntrack: '/proc/sys/net/ipv4/vs/conntrack',
-  /** Who goes on sending to a target that is gone is led anew, */
+  /** Reroutes a client that keeps sending to a removed target. */
   expire_nodest_conn: '/proc/sys/net/ipv4/vs/expire_nodest_conn',
-  /** and so is who stays with one that gets nothing new. */
+  /** Reroutes a client whose session affinity points to a target with weight 0. */
   expire_quiescent_template: '/proc/sys/net/ipv4/vs/expire_quiescent_template',
   /**
-   * The machine tells its neighbours of those addresses alone that are on the link they ask by, so that not every node
-   * says that it has a load balancer's address. It holds for all that the machine has, so it is on only for those.
+   * Answers ARP requests only for addresses on the receiving interface, so that not every node answers for a load
+   * balancer IP. It affects the whole machine, so it is enabled only while a Service has such an IP.
    */
   arp_ignore: '/proc/sys/net/ipv4/conf/all/arp_ignore',
 } as const;
 
-/** What a setting has to be at least. */
+/** The minimum value of each setting. */
 const LEAST = {
   conntrack: 1,
   expire_nodest_conn: 1,
   expire_quiescent_template: 1,
   arp_ignore: 1,
-  /** Seconds for which a TCP connection may say nothing: as long as nf_conntrack gives it. ip_vs gives 900. */
+  /** The idle timeout of TCP connections in seconds, the same as in nf_conntrack. The IPVS default is 900. */
   tcp: 432_000,
 } as const;
 export type Setting = keyof typeof LEAST;
@@ -34,14 +34,14 @@ export const ALWAYS = ['conntrack', 'expire_nodest_conn', 'expire_quiescent_temp
 
 const ALIAS = 'before:';
 
-/** What they were, from what `ip link show` says of the device. */
+/** Parses the saved original values from the device's `ip link show` output. */
 export function formerValues(link: string): Values {
   const [, text = ''] = new RegExp(`alias ${ALIAS}(.*)`).exec(link) ?? [];
   const pairs = text.matchAll(/(\w+)=(\d+)/g);
   return new Map([...pairs].map(([, name, value]) => [name as Setting, Number(value)]));
 }
 
-/** Has these as ip_vs needs them, and all others as they were. */
+/** Raises the given settings to their minimums and restores all others to their original values. */
 export async function keepSettings(device: string, wanted: readonly Setting[], must: Must): Promise<void> {
   const former = formerValues(await must('ip', ['link', 'show', 'dev', device]));
   const is = await currentValues(must);
@@ -51,7 +51,7 @@ export async function keepSettings(device: string, wanted: readonly Setting[], m
   };
   const low = wanted.filter((name) => is.get(name)! < LEAST[name]);
   const known = new Map([...low.map((name) => [name, is.get(name)!] as const), ...former]);
-  // First what has to be known if this ends midway.
+  // Save the original values first, in case the agent crashes midway.
   if (known.size > former.size) await remember(known);
   for (const name of low) await write(name, LEAST[name], must);
   const unneeded = [...known].filter(([name]) => !wanted.includes(name));
@@ -59,7 +59,7 @@ export async function keepSettings(device: string, wanted: readonly Setting[], m
   if (unneeded.length > 0) await remember(new Map([...known].filter(([name]) => wanted.includes(name))));
 }
 
-/** Whether these are as ip_vs needs them. */
+/** Whether the given settings meet their minimums. */
 export async function hasSettings(wanted: readonly Setting[], must: Must): Promise<boolean> {
   const is = await currentValues(must);
   return wanted.every((name) => is.get(name)! >= LEAST[name]);
@@ -73,7 +73,7 @@ async function currentValues(must: Must): Promise<Values> {
 }
 
 function write(name: Setting, value: number, must: Must): Promise<string> {
-  // 0 leaves the others as they are.
+  // 0 leaves the other timeouts unchanged.
   if (name === 'tcp') return must('ipvsadm', ['--set', String(value), '0', '0']);
   return must('tee', [PATHS[name]], `${value}\n`);
 }

@@ -1,23 +1,25 @@
-// What Services ask of ip_vs, the kernel's load balancer: virtual services, each with the pods behind it. It knows
-// nothing of who asks; what depends on that is told to nftables, see filter.ts. Pure.
+// Maps Service routes to virtual services of IPVS, the kernel's load balancer, with pods as their targets. IPVS ignores
+// the client's address, so rules that depend on it are in nftables: see filter.ts. Pure.
 import type { PortRoute, PortRoutes, Target } from '../../../ports/proxy.ts';
 
-/** How a target is chosen for a new connection, in ip_vs' own words. */
+/** The IPVS schedulers, which choose the target of a new connection. */
 export const SCHEDULERS = ['rr', 'wrr', 'lc', 'wlc', 'sh', 'dh', 'sed', 'nq'] as const;
 export type Scheduler = (typeof SCHEDULERS)[number];
 
 export interface Virtual {
-  /** As ipvsadm(8) lists it: `rr persistent 600`. */
+  /** The scheduler and its options as ipvsadm(8) lists them: `rr persistent 600`. */
   readonly how: string;
-  /** Weights by `10.244.1.2:8080`. One with weight 0 gets no new connections and keeps those that it has. */
+  /**
+   * Weights by target, such as `10.244.1.2:8080`. A target with weight 0 keeps its connections but gets no new ones.
+   */
   readonly targets: ReadonlyMap<string, number>;
 }
 
-/** By protocol, address and port: `tcp 10.96.0.20:80`. */
+/** Keyed by protocol, address and port: `tcp 10.96.0.20:80`. */
 export type Virtuals = ReadonlyMap<string, Virtual>;
 
 export interface VirtualPlace {
-  /** The addresses at which the node has its node ports. */
+  /** The addresses that serve node ports. */
   readonly nodeAddresses: readonly string[];
   readonly scheduler: Scheduler;
 }
@@ -41,8 +43,8 @@ export function virtualsOf(routes: PortRoutes, place: VirtualPlace): Virtuals {
 }
 
 /**
- * The addresses that the node takes packets for beside its own: all that Services have, and those where connections
- * still stand. At its own, such as one that a Service names as external, its other ports stay as they are.
+ * Returns the addresses for the dummy interface: all Service IPs, and those with draining connections. The node's own
+ * addresses are excluded even if a Service lists one as an external IP, so their other ports are unaffected.
  */
 export function addressesOf(
   routes: PortRoutes,
@@ -53,7 +55,7 @@ export function addressesOf(
   return new Set([...serviceAddresses(routes), ...led].filter((ip) => !nodeAddresses.includes(ip)));
 }
 
-/** All that Services have. */
+/** Returns the cluster IPs, external IPs and load balancer IPs of all Services. */
 export function serviceAddresses(routes: PortRoutes): ReadonlySet<string> {
   const addresses = [...routes.values()].flatMap(({ clusterIP, externalIPs, balancerIPs }) => [
     ...(clusterIP === undefined ? [] : [clusterIP]),
@@ -63,7 +65,7 @@ export function serviceAddresses(routes: PortRoutes): ReadonlySet<string> {
   return new Set(addresses);
 }
 
-/** Where packets over UDP are led by virtual services of these keys, as nftables/flows.ts names places. */
+/** Yields the UDP frontends among these virtual service keys, in the format of nftables/flows.ts. */
 export function* ledOverUdp(keys: Iterable<string>, nodeAddresses: readonly string[]): Iterable<string> {
   for (const key of keys) {
     const [, ip = '', port] = /^udp (.+):(\d+)$/.exec(key) ?? [];
@@ -71,13 +73,13 @@ export function* ledOverUdp(keys: Iterable<string>, nodeAddresses: readonly stri
   }
 }
 
-/** Where no pod of the node is, only who may go to others gets here. */
+/** Falls back to all targets if none is local. The filter then admits only clients that may use remote endpoints. */
 function targetsOutside({ isOutsideLocal, local, targets }: PortRoute): readonly Target[] {
   return isOutsideLocal && local.length > 0 ? local : targets;
 }
 
 function howOf(scheduler: Scheduler, affinitySeconds: number | undefined): string {
-  // Without the flag `sh` refuses the clients of a target that is on its way out.
+  // Without this flag, `sh` rejects the clients of a draining target.
   const flags = scheduler === 'sh' ? ' (sh-fallback)' : '';
   return `${scheduler}${flags}${affinitySeconds === undefined ? '' : ` persistent ${affinitySeconds}`}`;
 }

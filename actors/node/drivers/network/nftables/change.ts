@@ -1,10 +1,11 @@
-// From what a table has to what it is to have, as one transaction of nftables that names only what differs. Pure.
+// Computes the nftables transaction that turns a table's current content into the desired content, touching only the
+// differences. Pure.
 import { type Content, MAPS } from './content.ts';
 
-/** Elements in one line of the transaction. */
+/** Maximum elements per line of the transaction. */
 const MOST_ELEMENTS = 256;
 
-/** Empty when nothing differs. What is new comes before what refers to it, and goes after it. */
+/** Returns an empty string if nothing differs. Objects are created before their references and deleted after them. */
 export function changeText(table: string, is: Content, wanted: Content): string {
   const newChains = [...wanted.chains].filter(([name, { mark }]) => is.chains.get(name)?.mark !== mark);
   const goneChains = [...is.chains.keys()].filter((name) => !wanted.chains.has(name));
@@ -36,7 +37,7 @@ export function changeText(table: string, is: Content, wanted: Content): string 
   return lines.length === 0 ? '' : `${lines.join('\n')}\n`;
 }
 
-/** Clients are forgotten by themselves; one more than fits is drawn anew each time. */
+/** Clients expire from the set. If it is full, additional clients get a random target for each connection. */
 function setText(seconds: number): string {
   return `{ type ipv4_addr; flags dynamic,timeout; timeout ${seconds}s; size 65535; }`;
 }

@@ -1,11 +1,10 @@
-// What Services put into a node's nftables table beside its frame, in nftables' own words: chains, sets for clients
-// that stay with their pod, elements of the frame's maps. Pure. Names and addresses have been checked where routes are
-// made.
+// Builds the per-Service content of a node's nftables table: chains, session affinity sets, and elements of the base
+// maps. Pure. Names and addresses were already validated when the routes were built.
 import { createHash } from 'node:crypto';
 import { contains } from '../../../../../schemas/ipv4-range.ts';
 import type { PortRoute, PortRoutes, Target } from '../../../ports/proxy.ts';
 
-/** The maps and sets of the frame that Services put elements into. */
+/** The maps and sets of the base table that hold Service elements. */
 export const MAPS = [
   'service-ips',
   'node-ports',
@@ -17,17 +16,17 @@ export const MAPS = [
 export type MapName = (typeof MAPS)[number];
 
 export interface Chain {
-  /** Number and hash of its rules, which the kernel keeps as the comment of the last one. */
+  /** The count and hash of the chain's rules, stored in the kernel as the comment of the last rule. */
   readonly mark: string;
-  /** Of one that was read from the kernel they are not known. */
+  /** Undefined for a chain that was read from the kernel. */
   readonly rules?: readonly string[];
 }
 
 export interface Content {
   readonly chains: ReadonlyMap<string, Chain>;
-  /** Seconds by name. */
+  /** Timeouts in seconds, by set name. */
   readonly sets: ReadonlyMap<string, number>;
-  /** What follows the key, such as `goto svc/default/web/tcp/80`; empty in sets. */
+  /** The verdict for each key, such as `goto svc/default/web/tcp/80`. It is empty in sets. */
   readonly elements: Readonly<Record<MapName, ReadonlyMap<string, string>>>;
 }
 
@@ -45,18 +44,17 @@ export function emptyContent(): Content {
   };
 }
 
-/** Where the node is. */
 export interface Place {
-  /** All pods of the cluster. */
+  /** The cluster CIDR. */
   readonly podNetwork: string;
-  /** Those of the node. */
+  /** The node's pod CIDR. */
   readonly own: string;
 }
 
-/** What routes have put in, which is made once for each place as long as the route is the same object. */
+/** Caches the content of each route by object identity. */
 const made = new WeakMap<Place, WeakMap<PortRoute, Piece>>();
 
-/** All of it. */
+/** Builds the content for all routes. */
 export function contentOf(routes: PortRoutes, place: Place): Content {
   const pieces = made.get(place) ?? new WeakMap<PortRoute, Piece>();
   made.set(place, pieces);
@@ -73,7 +71,7 @@ export function contentOf(routes: PortRoutes, place: Place): Content {
   return { chains, sets, elements };
 }
 
-/** Where packets over UDP are led, as flows.ts names places. */
+/** Yields the table's UDP frontends, in the format of flows.ts. */
 export function* ledOverUdp({ elements }: Content): Iterable<string> {
   for (const key of [...elements['service-ips'].keys(), ...elements['node-ports'].keys()]) {
     const [, ip = '', port] = /^(?:(\S+) \. )?udp \. (\d+)$/.exec(key) ?? [];
@@ -81,7 +79,7 @@ export function* ledOverUdp({ elements }: Content): Iterable<string> {
   }
 }
 
-/** A chain as it is written: its last rule bears the mark. */
+/** Builds a chain whose last rule carries the fingerprint as a comment. */
 export function marked(rules: readonly string[]): Chain {
   const hash = createHash('sha256').update(rules.join('\n')).digest('hex').slice(0, 16);
   const mark = `${rules.length}:${hash}`;
@@ -109,9 +107,9 @@ function pieceOf(route: PortRoute, { podNetwork, own }: Place): Piece {
   const inside = isInsideLocal ? 'loc' : 'svc';
   const isLed = inside === 'svc' || local.length > 0;
   elements.push(...ways(route, isLed ? `goto ${inside}/${id}` : undefined));
-  // Whoever has not been led to a pod by then.
+  // Reject the clients that no rule has routed to a pod.
   if (isOutsideLocal && local.length === 0) elements.push(...refusals(route));
-  // Only a pod of this node can be led back to itself here.
+  // Only a pod on this node can need hairpin NAT here.
   const here = all.filter(({ ip, isLocal }) => isLocal || contains(own, `${ip}/32`));
   for (const ip of new Set(here.map((one) => one.ip))) elements.push(['hairpin', `${ip} . ${ip}`, '']);
   return { chains, sets, elements };
@@ -121,7 +119,7 @@ function isReachedFromOutside({ externalIPs, balancerIPs, nodePort }: PortRoute)
   return nodePort !== undefined || externalIPs.length + balancerIPs.length > 0;
 }
 
-/** Nobody answers: whoever asks is told at once. */
+/** Returns the elements that reject connections to a port without endpoints, so that clients fail immediately. */
 function refusals({ protocol, port, nodePort, clusterIP, externalIPs, balancerIPs }: PortRoute) {
   const addresses = [...(clusterIP === undefined ? [] : [clusterIP]), ...externalIPs, ...balancerIPs];
   const elements = addresses.map((ip): [MapName, string, string] => [
@@ -133,7 +131,10 @@ function refusals({ protocol, port, nodePort, clusterIP, externalIPs, balancerIP
   return elements;
 }
 
-/** `inside`: where the cluster's own address leads; what is not led there is refused. */
+/**
+ * Returns the elements that dispatch a route's addresses to its chains. `inside` is the verdict for the cluster IP;
+ * without one, its traffic is rejected.
+ */
 function ways(route: PortRoute, inside: string | undefined): [MapName, string, string][] {
   const { id, protocol, port, clusterIP, externalIPs, balancerIPs, nodePort } = route;
   const at = (ip: string, verdict: string): [MapName, string, string] => [
@@ -153,9 +154,9 @@ function ways(route: PortRoute, inside: string | undefined): [MapName, string, s
 }
 
 /**
- * Draws a target. Answers to what is no pod have to come back the same way, so it bears the node's own address. The
- * kernel takes the map of a rule away a moment before the rule: a packet that finds it empty goes on to the last rule,
- * which needs none.
+ * Returns the rules that pick a random target. Clients that are not pods are masqueraded, so that replies return
+ * through this node. The kernel removes a rule's map just before the rule itself, so a packet that finds the map empty
+ * falls through to the last rule, which needs no map.
  */
 function leading(route: PortRoute, targets: readonly Target[], podNetwork: string): string[] {
   const { id, protocol, clusterIP, affinitySeconds } = route;
@@ -177,7 +178,7 @@ function leading(route: PortRoute, targets: readonly Target[], podNetwork: strin
   return rules;
 }
 
-/** A set that is full keeps nobody from being led. */
+/** The update is a separate rule, so that a full affinity set does not prevent routing. */
 function staying(route: PortRoute, target: Target): string[] {
   return [
     `update @${staySet(route, target)} { ip saddr }`,
@@ -185,7 +186,7 @@ function staying(route: PortRoute, target: Target): string[] {
   ];
 }
 
-/** The time is in the name, since a set's time cannot be changed. */
+/** The name includes the timeout, because the timeout of a set cannot be changed. */
 function staySet({ id, affinitySeconds }: PortRoute, { ip, port }: Target): string {
   return `stay/${id}/${ip}/${port}/${affinitySeconds}`;
 }

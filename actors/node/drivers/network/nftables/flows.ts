@@ -1,23 +1,23 @@
-// Flows of UDP that the kernel still leads where they should not go any more: nobody closes them, so that a client that
-// goes on sending would never be led anew, and would reach whoever gets the address of its pod next. Found among all
-// flows, as conntrack(8) lists them, by what is led otherwise than before. Pure.
+// Finds stale UDP flows in the output of conntrack(8), among the frontends whose routes changed. UDP flows are never
+// closed, so a client that keeps sending would never be rerouted, and would reach the next pod that gets the same IP.
+// Pure.
 
 import { POD_NETWORK } from '../../../../../schemas/addresses.ts';
 import { contains } from '../../../../../schemas/ipv4-range.ts';
 import type { PortRoute, PortRoutes, Target } from '../../../ports/proxy.ts';
 
 /**
- * Where packets over UDP are led: `10.96.0.20:53`, and `:30053` at all addresses of the node. Undefined: by an earlier
- * agent, nobody knows to whom.
+ * Routes by UDP frontend: `10.96.0.20:53`, or `:30053` for a node port on all addresses of the node. The route is
+ * undefined if a previous agent installed the frontend, so that its targets are unknown.
  */
 export type Places = ReadonlyMap<string, PortRoute | undefined>;
 
-/** Flows that have these three in common. */
+/** Selects the flows that share these three values. */
 export interface Stale {
-  /** Where the client sends to. */
+  /** The original destination address. */
   readonly to: string;
   readonly port: number;
-  /** Who answers. */
+  /** The source address of replies. */
   readonly answerer: string;
 }
 
@@ -46,7 +46,7 @@ export function placesOf(routes: PortRoutes): Places {
   return places;
 }
 
-/** Whether a flow may have become stale by the change. */
+/** Whether the change can make a flow stale. */
 export function mayLeaveFlows(before: Places, now: Places): boolean {
   return before.size !== now.size || [...now.keys()].some((place) => !isLedAlike(place, before, now));
 }
@@ -67,20 +67,23 @@ export function staleFlows(
     const place = isAddress ? address : `:${port}`;
     if (isLedAlike(place, before, now)) continue;
     const route = now.get(place);
-    // Who answers at such a port himself may be another machine, or a program of this one. Where nobody does, the flow
-    // is older than the node port, and as long as its client sends it is not led.
+    // An untranslated flow to a node port number may belong to another machine or to a local program. If it has no
+    // reply, it predates the node port, and would stay unrouted for as long as its client sends.
     const mayBeLed = answerer !== to || (route !== undefined && (isAddress || line.includes(UNREPLIED)));
     if (!mayBeLed) continue;
     const isOwn = from === to || node.includes(from) || contains(podNetwork, `${from}/32`);
     const targets = route ? targetsAt(route, address, isOwn) : [];
     if (targets.some(({ ip, port: at }) => ip === answerer && at === Number(answeredAt))) continue;
-    // With one that has to stay on the node, the cluster's own flows to the same pod are led anew, too.
+    // With a Local traffic policy, this also resets in-cluster flows to the same pod.
     stale.set(`${address} ${answerer}`, { to, port: Number(port), answerer });
   }
   return [...stale.values()];
 }
 
-/** Who may answer there; `isOwn`: those of the cluster, who are led anywhere by addresses that others use, too. */
+/**
+ * Returns the valid targets for a destination. `isOwn` marks an in-cluster client, which may reach any endpoint even
+ * through an external address.
+ */
 function targetsAt(route: PortRoute, address: string, isOwn: boolean): readonly Target[] {
   const { clusterIP, port, isInsideLocal, isOutsideLocal, targets, local } = route;
   const isInside = address === `${clusterIP}:${port}`;

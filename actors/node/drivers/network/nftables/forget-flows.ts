@@ -1,5 +1,5 @@
-// Has the kernel forget flows of UDP that it leads where they should not go any more, or not at all: with its next
-// packet each is led anew. Which ones they are is said in flows.ts.
+// Deletes the conntrack entries of UDP flows that are routed to the wrong target or not at all, so that their next
+// packet is routed again. flows.ts selects them.
 import type { PortRoutes } from '../../../ports/proxy.ts';
 import { addressesFrom } from '../ipvs/device.ts';
 import type { Run } from '../real-routes.ts';
@@ -18,12 +18,15 @@ export class Flows {
     this.run = run;
   }
 
-  /** Where an earlier agent led packets over UDP, as in {@link Places}. It is of no interest once this one has. */
+  /**
+   * Records the UDP frontends that a previous agent installed, in the format of {@link Places}. Ignored once frontends
+   * are known.
+   */
   found(places: Iterable<string>): void {
     this.led ??= new Map([...places].map((place) => [place, undefined]));
   }
 
-  /** From now on packets are led this way. Resolves to what could not be done: they are led all the same. */
+  /** Deletes the flows that the new routes make stale. Resolves to warnings; the routes apply regardless. */
   async follow(routes: PortRoutes): Promise<string[]> {
     const { led: before = new Map(), run, podNetwork } = this;
     const now = placesOf(routes);
@@ -34,7 +37,7 @@ export class Flows {
     const { node } = addressesFrom((await run('ip', ['-j', '-4', 'address', 'show'])).stdout, '');
     for (const { to, port, answerer } of staleFlows(stdout, { before, now, node, podNetwork })) {
       const which = ['--orig-dst', to, '--orig-port-dst', String(port), '--reply-src', answerer];
-      // That there is none left is no failure.
+      // It is not an error if the flows have already expired.
       await run('conntrack', ['-D', '-p', 'udp', ...which]);
     }
     return [];

@@ -1,13 +1,13 @@
-// The fixed part of a node's nftables table: hooks, maps, and what all Services share. One table a node, written and
-// removed as a whole, so that several clusters on one machine never touch each other's. Pure.
+// The fixed base of a node's nftables table: hooks, maps and the chains that all Services share. Each node has its own
+// table, which is created and removed whole, so that clusters on one machine do not interfere. Pure.
 //
-// Packets are led before routing and refused after that, when the kernel has led those that have a target: what another
-// cluster's table has led is not refused here. What comes from the pods of another cluster is left to that cluster.
+// DNAT runs before routing, and the reject rules run after DNAT, so a packet that another cluster's table has
+// translated is not rejected here. Packets from another cluster's pods are left to that cluster.
 import { type Chain, MAPS, type MapName, marked } from './content.ts';
 
-/** Marks packets that are to bear the node's own address, as kube-proxy does. */
+/** Marks packets for masquerading, as in kube-proxy. */
 const MARK = '0x4000';
-/** What comes from the pods of other nodes on this machine; see cni.ts. */
+/** Matches packets from the pods of other nodes on this machine. See cni.ts for the bridge names. */
 export function fromOthers(bridge: string): string {
   return `iifname "troupe*" iifname != "${bridge}"`;
 }
@@ -15,13 +15,13 @@ export function fromOthers(bridge: string): string {
 export interface FrameOptions {
   readonly table: string;
   readonly bridge: string;
-  /** The range of the node's pods. */
+  /** The node's pod CIDR. */
   readonly own: string;
-  /** False where the kernel does not show bridged packets to nftables. */
+  /** False if the kernel does not pass bridged packets to nftables. */
   readonly seesBridged: boolean;
 }
 
-/** The table's name: that of the node's bridge, which is unique on a machine. */
+/** The table is named after the node's bridge, which is unique on a machine. */
 export function tableOf(bridge: string): string {
   return `${bridge}-services`;
 }
@@ -45,7 +45,7 @@ export interface FrameChain extends Chain {
   readonly hook?: Hook;
 }
 
-/** Its chains, by name. */
+/** Returns the base chains by name. */
 export function frameChains({ bridge, own, seesBridged }: FrameOptions): ReadonlyMap<string, FrameChain> {
   const foreign = `${fromOthers(bridge)} accept`;
   const toNode = 'fib daddr type local ip daddr != 127.0.0.0/8 meta l4proto . th dport';
@@ -60,7 +60,7 @@ export function frameChains({ bridge, own, seesBridged }: FrameOptions): Readonl
       [
         `${toService} vmap @refused-ips`,
         `${toNode} vmap @refused-ports`,
-        // A port that the Service does not have.
+        // Reject ports that the Service does not expose.
         'ip daddr @cluster-ips goto refuse',
       ],
     ],
@@ -81,7 +81,7 @@ export function frameChains({ bridge, own, seesBridged }: FrameOptions): Readonl
   return new Map(chains.map(([name, rules, hook]) => [name, { ...marked(rules), ...(hook && { hook }) }]));
 }
 
-/** The table with its frame and nothing in it, in the place of whatever is there. */
+/** Returns the script that replaces the table with one that has no Services. */
 export function frameText(options: FrameOptions): string {
   const { table } = options;
   const chains = [...frameChains(options)].map(([name, { hook, rules }]) => {

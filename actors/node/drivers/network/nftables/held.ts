@@ -1,14 +1,14 @@
-// At the address of a load balancer a machine answers for its Service alone. Servers of its own that listen everywhere,
-// sshd for one, would be reached there, too: what no Service has led elsewhere is refused. In a table of its own, since
-// the address is the machine's for as long as it answers for it, whatever leads the Service. Pure.
+// Restricts a load balancer IP to its Service. The machine's own servers that listen on all addresses, such as sshd,
+// would otherwise be reachable there, so traffic that no Service routed is rejected. The rules have their own table,
+// because the address stays on the machine while it is announced, in any proxy mode. Pure.
 import { noTable } from './remove-table.ts';
 
-/** The table in the place of whatever is there; gone when there is nothing to refuse. */
+/** Returns the script that replaces the table, or deletes it if there are no addresses. */
 export function heldText(bridge: string, addresses: readonly string[]): string {
   const table = `${bridge}-held`;
   const none = noTable(table);
   if (addresses.length === 0) return none;
-  // ip_vs takes its own packets at 99, before they get here.
+  // IPVS takes its packets at priority 99, before this chain.
   return `${none}table ip ${table} {
   set addresses { type ipv4_addr; elements = { ${addresses.join(', ')} } }
   chain refuse-others {

@@ -1,10 +1,10 @@
-// Reads what the kernel has of a node's table, from the JSON of nft(8): how it is told whether the table is whole, and
-// how an agent that has just started goes on with what the one before left. Pure; what is not known to it is another's.
+// Parses a node's table from the JSON output of nft(8). The agent uses it to detect drift and, after a restart, to
+// continue from the existing rules. Unknown objects are treated as foreign. Pure.
 import { type Chain, type Content, emptyContent, MAPS, type MapName } from './content.ts';
 import { type FrameOptions, frameChains } from './frame.ts';
 
 export interface KernelTable {
-  /** The frame is as this agent would write it. */
+  /** The base chains and maps match what this agent would write. */
   readonly hasFrame: boolean;
   readonly content: Content;
 }
@@ -33,7 +33,7 @@ interface Counted {
   hook: string;
 }
 
-/** Throws when the text is not what nft prints. */
+/** Throws if the text is not nft's JSON output. */
 export function kernelTable(text: string, options: FrameOptions): KernelTable {
   const { nftables } = JSON.parse(text) as { nftables: readonly Listed[] };
   const chains = new Map<string, Counted>();
@@ -74,7 +74,7 @@ export function kernelTable(text: string, options: FrameOptions): KernelTable {
   return { hasFrame: isWhole && MAPS.every((name) => maps.has(name)), content };
 }
 
-/** That of its last rule, if there are as many rules as it says. */
+/** Returns the fingerprint in the last rule's comment, provided that its rule count matches the chain. */
 function markOf({ count, comment = '' }: Counted): string {
   return comment.startsWith(`${count}:`) ? comment : `${count}:`;
 }
@@ -84,7 +84,7 @@ const PROTOCOLS: Readonly<Record<string, string>> = { 6: 'tcp', 17: 'udp' };
 function keyText(key: unknown): string {
   const { concat } = (key ?? {}) as { concat?: readonly unknown[] };
   if (!Array.isArray(concat)) return String(key);
-  // The protocol stands before the port, and has no name where /etc/protocols is missing.
+  // The protocol precedes the port. nft prints it as a number if /etc/protocols is missing.
   const nameOf = (part: unknown, index: number) =>
     index === concat.length - 2 ? (PROTOCOLS[String(part)] ?? String(part)) : String(part);
   return concat.map(nameOf).join(' . ');

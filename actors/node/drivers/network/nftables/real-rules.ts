@@ -1,6 +1,5 @@
-// The PacketRules port in the kernel of this machine, by nft(8): one table of the node's own. What it wrote last is
-// remembered and only what differs is written, in one transaction; at the start, and whenever something failed or was
-// not as it should be, the kernel itself is asked what there is.
+// The nftables adapter for the PacketRules port, with one table per node. It caches what it last wrote and applies only
+// the differences, in one transaction. It reads the kernel's table at startup, after a failure and after drift.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { POD_NETWORK } from '../../../../../schemas/addresses.ts';
@@ -15,21 +14,21 @@ import { type FrameOptions, frameText, tableOf } from './frame.ts';
 import { type KernelTable, kernelTable } from './kernel-table.ts';
 import { removeTable } from './remove-table.ts';
 
-/** What is 1 where the kernel shows bridged packets to nftables. */
+/** This sysctl is 1 if the kernel passes bridged packets to nftables. */
 const SEES_BRIDGED = '/proc/sys/net/bridge/bridge-nf-call-iptables';
-/** So much is written to a pipe at once, or not at all. */
+/** The largest script that is written to a pipe atomically. */
 const PIPE_BYTES = 32_768;
-/** Refused so often in a row, the table is made anew. */
+/** After this many consecutive rejected writes, the table is recreated. */
 const MOST_REFUSED = 2;
 
 export interface RealRulesOptions {
-  /** The node's bridge, from whose name that of the table follows. */
+  /** The node's bridge. The table name is derived from it. */
   readonly bridge: string;
   /** The cluster's pod network. Default: `10.244.0.0/16`. */
   readonly podNetwork?: string;
-  /** For rules that are too many to be written to a pipe at once. Default: they are written to it in parts. */
+  /** Where to store scripts that are too large for one pipe write. Default: they are piped in several writes. */
   readonly directory?: string;
-  /** Default: in the network namespace of this process. */
+  /** Default: runs programs in the network namespace of this process. */
   readonly run?: Run;
 }
 
@@ -39,7 +38,7 @@ export class RealPacketRules implements PacketRules {
   private readonly table: string;
   private place: Place;
   private frame: FrameOptions | undefined;
-  /** What the kernel has; undefined: it is to be asked. */
+  /** The cached content of the kernel's table. Undefined if it must be read again. */
   private known: Content | undefined;
   private readonly flows: Flows;
   private refused = 0;
@@ -110,14 +109,14 @@ export class RealPacketRules implements PacketRules {
     throw new TroupeError('SETUP', `nftables rejected the Service rules: ${refusalIn(stderr, exitCode)}`);
   }
 
-  /** nft takes what it has read for the whole, also when its writer dies midway: much is put into a file first. */
+  /** Passes large scripts in a file, because nft applies a partial script if the writer of its pipe dies midway. */
   private async load(text: string): Promise<ProgramResult> {
     const { directory } = this.options;
     if (text.length > PIPE_BYTES && directory !== undefined) {
       const path = join(directory, 'services.nft');
       const isWritten = await writeFile(path, text, { mode: 0o600 }).then(
         () => true,
-        // The disk is full, say, which must not keep packets from being led.
+        // Fall back to the pipe. A full disk must not block Service routing.
         () => false,
       );
       if (isWritten) return this.run('nft', ['-f', path]);
@@ -126,12 +125,12 @@ export class RealPacketRules implements PacketRules {
   }
 }
 
-/** Takes the table away. Idempotent. Errors: `SETUP`. */
+/** Deletes the node's Service table. Idempotent. Errors: `SETUP`. */
 export function removePacketRules(bridge: string, run?: Run): Promise<void> {
   return removeTable(tableOf(bridge), run);
 }
 
-/** Why nft refused, in short: it goes on with every line that depends on the first. */
+/** Returns the first line of nft's error output. The remaining lines are follow-up errors. */
 export function refusalIn(stderr: string, exitCode: number): string {
   const [first = ''] = stderr.trim().split('\n');
   return first || `exit code ${exitCode}`;

@@ -1,9 +1,11 @@
-// Takes a table of a node out of the packet filter.
+// Deletes one of a node's nftables tables.
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import { runProgram } from '../../runtime/programs.ts';
 import type { Run } from '../real-routes.ts';
 
-/** In nftables' words. Adding first makes that deleting does not fail when there is none. */
+/**
+ * Returns the script that deletes a table. It adds the table first, so that it succeeds if the table does not exist.
+ */
 export function noTable(table: string, family = 'ip'): string {
   return `add table ${family} ${table}\ndelete table ${family} ${table}\n`;
 }
@@ -11,7 +13,7 @@ export function noTable(table: string, family = 'ip'): string {
 /** Idempotent. Errors: `SETUP`. */
 export async function removeTable(table: string, run: Run = runProgram, family = 'ip'): Promise<void> {
   const { exitCode, stderr } = await run('nft', ['-f', '-'], noTable(table, family));
-  // Without nft, or without this family in the kernel, there is no table.
+  // If nft is not installed or the kernel lacks this family, the table cannot exist.
   if (exitCode !== 0 && exitCode !== 127 && !stderr.includes('not supported')) {
     throw new TroupeError('SETUP', `the table ${table} cannot be removed: ${stderr.trim()}`);
   }

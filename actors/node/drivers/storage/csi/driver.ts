@@ -1,5 +1,5 @@
-// A CSI driver behind its socket: what it is and can do, and its calls, each with a deadline and without retries.
-// What a driver refuses is a VolumeProblem in the driver's own words, without the secrets that it was told.
+// The client of one CSI driver: its identity, its capabilities and its calls, each with a deadline and no retries. A
+// rejected call becomes a VolumeProblem with the driver's message, with secrets redacted.
 
 import { type Client, credentials, loadPackageDefinition } from '@grpc/grpc-js';
 import { loadSync, type PackageDefinition } from '@grpc/proto-loader';
@@ -14,14 +14,14 @@ import { cleaned, GRPC, type GrpcFailure } from '../../runtime/cri-errors.ts';
 export type Wire = Record<string, Untyped>;
 
 const CALL_MS = 120_000;
-/** Who a driver is it has to say quickly, since others wait for the answer. */
+/** Timeout for identifying a driver. It is short, because it blocks the discovery of other drivers. */
 const IDENTIFY_MS = 5_000;
 const PROTOS = ['csi', 'registration'];
-/** An operation on the same volume is under way. */
+/** Another operation on the same volume is in progress. */
 const ABORTED = 10;
-/** The volume is in use, or somewhere else. */
+/** The volume is in use, or attached to another node. */
 const FAILED_PRECONDITION = 9;
-/** The same call may succeed later. */
+/** Codes after which a retry may succeed. */
 const PASSING: ReadonlySet<number> = new Set([
   GRPC.deadlineExceeded,
   GRPC.unavailable,
@@ -29,41 +29,41 @@ const PASSING: ReadonlySet<number> = new Set([
   ABORTED,
 ]);
 
-/** A driver's part that makes volumes and attaches them, which may run beside the one that mounts them. */
+/** The controller service, which provisions and attaches volumes. It can run separately from the node service. */
 export const CONTROLLER = 'plugin/CONTROLLER_SERVICE';
 export const ATTACHES = 'controller/PUBLISH_UNPUBLISH_VOLUME';
 
-/** What is asked cannot be done to the volume as long as it is where it is. */
+/** The operation is impossible while the volume is in use or attached to another node. */
 export class NotWhereItIs extends VolumeProblem {}
 
-/** Nobody at this socket serves such a call. */
+/** The socket does not implement the call. */
 class NotServed extends VolumeProblem {}
 
 export interface CsiDriver {
   readonly name: string;
-  /** What it calls this machine; undefined: it mounts nothing here. */
+  /** The driver's ID for this node. Undefined if it has no node service here. */
   readonly nodeId: string | undefined;
-  /** Where its volumes of this node can be reached from; undefined: from everywhere. */
+  /** This node's topology according to the driver. Undefined if its volumes are accessible everywhere. */
   readonly topology: Wire | undefined;
   /** The most volumes that this node can have from the driver; 0 means no limit. */
   readonly maxVolumes: number;
-  /** Names of CSI's capabilities, such as `STAGE_UNSTAGE_VOLUME`, with the service before a slash. */
+  /** CSI capabilities, prefixed with their service: `node/STAGE_UNSTAGE_VOLUME`. */
   readonly can: ReadonlySet<string>;
-  /** It speaks of a controller, which is not at its socket. */
+  /** The driver advertises a controller service that this socket does not serve. */
   readonly lacksController: boolean;
   controller(call: string, request: Wire): Promise<Wire>;
   node(call: string, request: Wire): Promise<Wire>;
   close(): void;
 }
 
-/** Its volumes can be used where it has made them, and not everywhere. */
+/** Whether the driver's volumes are accessible only within a topology. */
 export function isBound({ topology, can }: CsiDriver): boolean {
   return topology !== undefined && can.has('plugin/VOLUME_ACCESSIBILITY_CONSTRAINTS');
 }
 
 let loaded: PackageDefinition | undefined;
 
-/** The services of both protocols, for clients and drivers. */
+/** The gRPC services of CSI and of plugin registration, for clients and drivers. */
 export function csiServices(): Untyped {
   loaded ??= loadSync(
     PROTOS.map((name) => ownFile(`actors/node/drivers/storage/csi/${name}.proto`)),
@@ -73,8 +73,8 @@ export function csiServices(): Untyped {
 }
 
 /**
- * Asks who registers at a socket, as kubelet does it; undefined when it is no CSI driver. One that does not register
- * but speaks CSI itself is there for its controller.
+ * Registers the plugin at a socket, as the kubelet does. Returns undefined if it is not a CSI driver. A socket that
+ * serves CSI without the registration service is used only as a controller.
  */
 export async function registrationOf(socket: string, clock: Clock): Promise<CsiDriver | undefined> {
   const client = clientOf(csiServices().pluginregistration.Registration, socket);
@@ -95,7 +95,7 @@ export async function registrationOf(socket: string, clock: Clock): Promise<CsiD
   }
 }
 
-/** Undefined when nobody serves the call. */
+/** Resolves to undefined if the call is unimplemented. */
 async function ifServed(answer: Promise<Wire>): Promise<Wire | undefined> {
   return answer.catch((error: unknown) => {
     if (error instanceof NotServed) return undefined;
@@ -114,7 +114,7 @@ export async function connectDriver(socket: string, clock: Clock): Promise<CsiDr
   try {
     const { name } = await identity!('getPluginInfo', {});
     const plugin = capabilitiesIn('plugin', await identity!('getPluginCapabilities', {}));
-    // Both parts tell what the whole driver has.
+    // The node and controller plugins both report the capabilities of the whole driver.
     const hasController = plugin.includes(CONTROLLER);
     const controls = hasController && (await ifServed(controller!('controllerGetCapabilities', {})));
     const here = await ifServed(node!('nodeGetInfo', {}));
@@ -140,7 +140,7 @@ export async function connectDriver(socket: string, clock: Clock): Promise<CsiDr
   }
 }
 
-/** The driver with the controller that has a socket of its own. */
+/** Combines a driver with its controller service from a separate socket. */
 export function controlledBy(driver: CsiDriver, { can, controller }: CsiDriver): CsiDriver {
   const more = [...can].filter((one) => !one.startsWith('node/'));
   return { ...driver, can: new Set([...driver.can, ...more]), lacksController: false, controller };

@@ -1,5 +1,5 @@
-// The CSI drivers of this machine: whoever has a socket in the registration directory is asked who it is, as kubelet
-// does it, and is there for as long as its socket is. Looks at names in one directory, every second.
+// Discovers the CSI drivers on this machine by scanning the registration directory every second. Each socket is
+// registered as the kubelet does it, and its driver is available until the socket is removed.
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { sharedEnding } from '../../../../../messaging/ending.ts';
@@ -8,11 +8,11 @@ import { unknownDriver } from '../../../ports/storage-rules.ts';
 import { ATTACHES, CONTROLLER, type CsiDriver, controlledBy, isBound, registrationOf } from './driver.ts';
 
 const LOOK_MS = 1_000;
-/** A socket that does not answer is asked again so many looks later. */
+/** Scans to skip before retrying a socket that failed to register. */
 const REST_LOOKS = 10;
 
 interface Found {
-  /** Changes when the driver comes anew. */
+  /** Identifies the socket file. It changes when the driver restarts. */
   readonly mark: string;
   readonly driver: CsiDriver | undefined;
   readonly restLooks: number;
@@ -34,25 +34,25 @@ export class CsiDrivers {
     this.options = options;
   }
 
-  /** Resolves when those that are there have said who they are. */
+  /** Resolves after the first scan. */
   async open(): Promise<void> {
     await mkdir(this.options.directory, { recursive: true, mode: 0o750 });
     await this.look();
     void this.follow();
   }
 
-  /** Of those that can be asked for volumes here. */
+  /** The names of the drivers that can provision volumes here. */
   get names(): string[] {
     const makers = [...this.drivers()].filter(({ can }) => can.has(CONTROLLER));
     return makers.map(({ name }) => name).sort();
   }
 
-  /** Where the machine is, in the words of all of them. */
+  /** The merged topology labels of all drivers. */
   get topology(): Readonly<Record<string, string>> {
     return Object.assign({}, ...[...this.drivers()].map(({ topology }) => topology?.segments));
   }
 
-  /** Of those whose volumes cannot be used everywhere. */
+  /** The topology keys of each driver with topology constraints. */
   get topologyKeys(): Readonly<Record<string, readonly string[]>> {
     const bound = [...this.drivers()].filter(isBound);
     return Object.fromEntries(
@@ -65,13 +65,13 @@ export class CsiDrivers {
     return Object.fromEntries(limited.map(({ name, maxVolumes }) => [name, maxVolumes]));
   }
 
-  /** Errors: VolumeProblem in kubelet's words. */
+  /** Errors: VolumeProblem with the kubelet's message. */
   named(name: string): CsiDriver {
     for (const driver of this.drivers()) if (driver.name === name) return driver;
     throw unknownDriver(name);
   }
 
-  /** What a driver that attaches volumes calls this machine. Errors: VolumeProblem in kubelet's words. */
+  /** Returns this node's ID for a driver that attaches volumes. Errors: VolumeProblem with the kubelet's message. */
   machineFor(name: string): string | undefined {
     const { can, nodeId } = this.named(name);
     return can.has(ATTACHES) ? nodeId : undefined;
@@ -86,7 +86,7 @@ export class CsiDrivers {
     return JSON.stringify([this.names, this.topology, this.topologyKeys, this.volumeLimits]);
   }
 
-  /** Those that mount volumes here, each with its controller where that is. */
+  /** Yields the drivers with a node service, each combined with its separate controller if it has one. */
   private *drivers(): Iterable<CsiDriver> {
     const all = [...this.found.values()].flatMap(({ driver }) => driver ?? []);
     for (const driver of all.filter(({ nodeId }) => nodeId !== undefined)) {
@@ -120,7 +120,7 @@ export class CsiDrivers {
     if (this.facts() !== before) onChange();
   }
 
-  /** Undefined for what is no socket. */
+  /** Returns undefined if the file is not a socket. */
   private async lookAt(name: string): Promise<Found | undefined> {
     const { directory, clock, trace } = this.options;
     const path = join(directory, name);

@@ -1,4 +1,4 @@
-// The Secrets that a volume refers to for its driver, read from the cluster for each call and kept nowhere.
+// Reads the Secrets that a volume references for its CSI driver. They are fetched for each call and never cached.
 import { type SecretReference, secretTexts } from '../../../../../schemas/volume/secret-references.ts';
 import type { References } from '../../../ports/references.ts';
 import { VolumeProblem } from '../../../ports/volumes.ts';
@@ -10,7 +10,10 @@ export class DriverSecrets {
     this.references = references;
   }
 
-  /** The values of what a member such as `nodeStageSecretRef` names. Errors: VolumeProblem in kubelet's words. */
+  /**
+   * Returns the data of the Secret named by a field such as `nodeStageSecretRef`. Errors: VolumeProblem with the
+   * kubelet's message.
+   */
   async of(source: object, member: string): Promise<Readonly<Record<string, string>>> {
     const reference = (source as Readonly<Record<string, SecretReference | undefined>>)[member];
     if (!reference?.name) return {};

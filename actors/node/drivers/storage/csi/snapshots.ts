@@ -1,5 +1,5 @@
-// Snapshots of CSI drivers, and volumes that begin with what a snapshot or another volume holds. A driver that does not
-// offer them is not asked; one that would make an empty volume instead has it taken back.
+// CSI snapshots, and volumes that are restored from a snapshot or cloned from another volume. A driver without the
+// capability is not called. If a driver ignores the source and creates an empty volume, the volume is deleted.
 import { TroupeError } from '../../../../../schemas/errors.ts';
 import type {
   RemoveSnapshot,
@@ -11,10 +11,10 @@ import { VolumeProblem } from '../../../ports/volumes.ts';
 import type { CsiDriver, Wire } from './driver.ts';
 
 const SNAPSHOTS = 'controller/CREATE_DELETE_SNAPSHOT';
-/** Parameters of a class that are for the cluster and not for the driver. */
+/** Class parameters with this prefix are reserved for the cluster and not passed to the driver. */
 const RESERVED = 'csi.storage.k8s.io/';
 
-/** Resolves when the driver has said how it is. Errors: VolumeProblem, UNAVAILABLE. */
+/** Creates or looks up a snapshot and returns its status. Errors: VolumeProblem, UNAVAILABLE. */
 export async function takeSnapshot(driver: CsiDriver, order: TakeSnapshot): Promise<SnapshotAnswer> {
   const { source, name, secrets } = order;
   if ('snapshotHandle' in source) return lookAt(driver, source.snapshotHandle, secrets);
@@ -29,7 +29,7 @@ export async function takeSnapshot(driver: CsiDriver, order: TakeSnapshot): Prom
   return answerOf(snapshot);
 }
 
-/** What cannot be listed is taken for ready, as Kubernetes does it. */
+/** As in Kubernetes, a snapshot counts as ready if the driver cannot list snapshots. */
 async function lookAt(
   driver: CsiDriver,
   snapshotId: string,
@@ -59,7 +59,7 @@ export async function removeSnapshot(driver: CsiDriver, { handle, secrets }: Rem
   await driver.controller('deleteSnapshot', { snapshotId: handle, secrets });
 }
 
-/** What a new volume is to hold, in CSI's words; undefined: nothing. Errors: VolumeProblem. */
+/** Returns the CSI content source of a new volume, or undefined for an empty volume. Errors: VolumeProblem. */
 export function contentSource(driver: CsiDriver, { from }: Provision): Wire | undefined {
   if (!from) return undefined;
   if ('snapshotHandle' in from) {
@@ -70,7 +70,7 @@ export function contentSource(driver: CsiDriver, { from }: Provision): Wire | un
   return { volume: { volumeId: from.volumeHandle } };
 }
 
-/** Takes back a volume that does not hold what it was to hold. Errors: VolumeProblem. */
+/** Deletes a new volume that lacks its requested content source. Errors: VolumeProblem. */
 export async function checkContent(
   driver: CsiDriver,
   { from, secrets }: Provision,
@@ -81,7 +81,7 @@ export async function checkContent(
   throw new VolumeProblem('createVolume: volume content source missing: the driver created an empty volume');
 }
 
-/** Nobody can use what it has made. Errors: UNAVAILABLE as long as that is still there. */
+/** Deletes a newly created volume that is unusable. Errors: UNAVAILABLE if the deletion fails. */
 export async function takeBack({ controller }: CsiDriver, volume: Wire): Promise<void> {
   await controller('deleteVolume', volume).catch((error: Error) => {
     throw new TroupeError('UNAVAILABLE', error.message);

@@ -1,5 +1,5 @@
-// Volumes of CSI drivers, in the order that CSI asks for: attached by the controller, staged once on the machine,
-// published for each pod; and back. A driver that has no such step is not asked for it.
+// The lifecycle of CSI volumes: attached by the controller, staged once per node and published for each pod, then
+// undone in reverse order. Steps that a driver does not support are skipped.
 import { mkdir, readdir } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
 import { hasCode, TroupeError } from '../../../../../schemas/errors.ts';
@@ -23,7 +23,7 @@ const STAGES = 'node/STAGE_UNSTAGE_VOLUME';
 const CONTROLLER_EXPANDS = 'controller/EXPAND_VOLUME';
 const NODE_EXPANDS = 'node/EXPAND_VOLUME';
 const FS_TYPE = 'csi.storage.k8s.io/fstype';
-/** Parameters of a class that are for the cluster and not for the driver. */
+/** Class parameters with this prefix are reserved for the cluster and not passed to the driver. */
 const RESERVED = 'csi.storage.k8s.io/';
 const MODES: Readonly<Record<string, string>> = {
   ReadWriteMany: 'MULTI_NODE_MULTI_WRITER',
@@ -32,7 +32,7 @@ const MODES: Readonly<Record<string, string>> = {
   ReadWriteOncePod: 'SINGLE_NODE_WRITER',
 };
 
-/** What a PersistentVolume says of a volume of a driver. */
+/** The `csi` source of a PersistentVolume. */
 interface CsiSource {
   readonly driver: string;
   readonly volumeHandle: string;
@@ -63,7 +63,7 @@ function capabilityOf(volume: MachineVolume): Wire {
 export class CsiVolumes implements VolumeKind {
   private readonly driverNamed: (name: string) => CsiDriver;
   private readonly secrets: DriverSecrets;
-  /** What a driver's controller tells its node of a volume. */
+  /** The publish context of each volume, which a driver's controller passes to its node service. */
   private readonly contexts = new Map<string, Wire>();
 
   constructor(driverNamed: (name: string) => CsiDriver, secrets: DriverSecrets) {
@@ -89,7 +89,7 @@ export class CsiVolumes implements VolumeKind {
       volumeContentSource: contentSource(driver, order),
       ...(isBound(driver) && { accessibilityRequirements: { requisite: [here], preferred: [here] } }),
     });
-    // Asked again under the same name it may say which.
+    // A retry with the same name may return the ID.
     if (!volume?.volumeId)
       throw new TroupeError('INTERNAL', 'createVolume: the driver returned no volume ID');
     await checkContent(driver, order, volume);
@@ -117,7 +117,7 @@ export class CsiVolumes implements VolumeKind {
     await this.driverNamed(driver).controller('deleteVolume', { volumeId, secrets: order.secrets });
   }
 
-  /** `target`: where one of the pods of this machine has it; undefined when none does. */
+  /** `target` is the volume's path in one of this node's pods, or undefined if no pod uses it. */
   async expand(order: Expand, at: StagedAt & Partial<PublishedAt>): Promise<ExpandAnswer> {
     const { name, source, volumeMode, accessModes = [], mountOptions = [] } = order;
     const volume = { name, source, accessModes, mountOptions, isBlock: volumeMode === 'Block' };
@@ -139,7 +139,7 @@ export class CsiVolumes implements VolumeKind {
   }
 
   async stage(volume: MachineVolume, { staged }: StagedAt): Promise<void> {
-    // What a pod asks of a driver itself there is from when it is published.
+    // Inline ephemeral volumes are only published, not attached or staged.
     if (volume.isOfPod) return;
     const source = sourceOf(volume);
     const { driver: name, volumeHandle: volumeId, volumeAttributes = {}, readOnly = false } = source;
@@ -196,7 +196,7 @@ export class CsiVolumes implements VolumeKind {
     });
   }
 
-  /** What the driver says of it; undefined when it does not count. */
+  /** Returns the usage that the driver reports, or undefined if it has no volume statistics. */
   async usedBytes(volume: MachineVolume, volumePath: string): Promise<number | undefined> {
     const { driver: name, volumeHandle: volumeId } = sourceOf(volume);
     const driver = this.driverNamed(name);
@@ -223,7 +223,10 @@ export class CsiVolumes implements VolumeKind {
     this.contexts.delete(volume.name);
   }
 
-  /** Machines in the driver's words; one that does not have it is left as it is. `told`: the Secret, if it is known. */
+  /**
+   * Detaches the volume from the nodes with these CSI node IDs. Idempotent. `knownSecrets` is the Secret's data, if the
+   * caller has it.
+   */
   async takeFrom(
     machines: readonly string[],
     volume: Pick<MachineVolume, 'source'>,
@@ -303,19 +306,25 @@ async function expandOnController(
   });
 }
 
-/** A volume that has to be attached is not here without the driver's controller: the driver may not say so. */
+/**
+ * Adds a hint if the driver's controller is missing, since the volume may need attaching and the driver's error may not
+ * say so.
+ */
 function unattached({ name, lacksController }: CsiDriver, error: unknown): unknown {
   if (!lacksController || !(error instanceof VolumeProblem)) return error;
   return new VolumeProblem(`${error.message}; the controller of ${name} has no socket on this machine`);
 }
 
-/** Looks beside it, not into it: a server that is away does not answer. */
+/** Lists the parent directory instead of accessing the path, which blocks if a network server is unreachable. */
 async function isThere(path: string): Promise<boolean> {
   const beside = await readdir(dirname(path)).catch((): string[] => []);
   return beside.includes(basename(path));
 }
 
-/** A Secret that is gone, or its pod with the right to read it, must not keep the volume here: the driver decides. */
+/**
+ * Continues without the Secret if it was deleted or is no longer readable, so that this does not block detaching. The
+ * driver decides whether it is needed.
+ */
 function none(error: unknown): Readonly<Record<string, string>> {
   if (hasCode(error, 'UNAVAILABLE', 'TIMEOUT')) throw error;
   return {};
