@@ -1,4 +1,4 @@
-// The Service actor: its machine, claims and status tied together for the kernel.
+// Defines the Service kind from its machine, its IP and port allocator, and its status.
 
 import { Findings } from '../../schemas/findings.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -17,7 +17,7 @@ import { needsReconcile, observeService, WATCHES } from './observe.ts';
 import { addressPool, portPool } from './ranges.ts';
 import type { ServiceRanges } from './settled.ts';
 
-/** The definition of Services whose addresses and ports are of these ranges. Throws INVALID. */
+/** Returns the definition of Services that allocate cluster IPs and node ports from these ranges. Throws INVALID. */
 export function serviceActor(ranges: ServiceRanges): ActorDefinition {
   return defineKind({
     schema: serviceKind,

@@ -1,4 +1,4 @@
-// A pod as Services see it: where it is, whether it takes connections, what its ports are called. Pure.
+// A pod as a Service backend: its address, readiness and named ports. Pure.
 
 import { findCondition } from '../../schemas/conditions.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -16,16 +16,16 @@ export interface Backend {
   readonly labels: Readonly<Record<string, string>>;
   readonly ip: string;
   readonly node: string | undefined;
-  /** Its name in DNS, and the Service below which it has it. */
+  /** The pod's DNS hostname, and the Service under which that name is published. */
   readonly hostname: string | undefined;
   readonly subdomain: string | undefined;
   readonly isReady: boolean;
   readonly isEnding: boolean;
-  /** Numbers by `protocol/name`. */
+  /** Port numbers by `protocol/name`. */
   readonly ports: Readonly<Record<string, number>>;
 }
 
-/** Undefined for a pod that has no address yet, or has run to its end. */
+/** Returns undefined for a pod that has no IP yet, or that has succeeded or failed. */
 export function backendOf(object: KubeObject): Backend | undefined {
   const { metadata, spec, status } = object as Pod;
   const ip = status?.podIPs?.[0]?.ip || status?.podIP;
@@ -50,7 +50,7 @@ function isSidecar({ restartPolicy }: Container): boolean {
   return restartPolicy === 'Always';
 }
 
-/** Of two ports of one name the first counts. */
+/** If two ports have the same name, the first one wins. */
 function portsOf(containers: readonly Container[]): Record<string, number> {
   const ports: Record<string, number> = {};
   for (const { name, protocol = 'TCP', containerPort } of containers.flatMap((one) => one.ports ?? [])) {
@@ -59,7 +59,7 @@ function portsOf(containers: readonly Container[]): Record<string, number> {
   return ports;
 }
 
-/** The ports of a Service as this pod has them; one that it does not have is left out. */
+/** Resolves a Service's target ports for this pod. A named port that the pod lacks is omitted. */
 export function portsFor({ spec }: Service, { ports }: Backend): SlicePort[] {
   return (spec?.ports ?? []).flatMap(
     ({ name = '', port, protocol = 'TCP', targetPort = port, appProtocol }) => {
@@ -90,7 +90,7 @@ export function endpointFor(
   };
 }
 
-/** Who is to prefer the endpoint: its zone, and its node before that when the Service says so. */
+/** Topology hints: the endpoint's zone, and also its node with `PreferSameNode`. */
 function hintsFor(distribution: string | undefined, node: string | undefined, zone: string | undefined) {
   if (!distribution) return {};
   return {
@@ -99,7 +99,7 @@ function hintsFor(distribution: string | undefined, node: string | undefined, zo
   };
 }
 
-/** The same in the older form. */
+/** Returns the backend as an address of the legacy Endpoints API. */
 export function addressFor({ metadata }: Service, backend: Backend): EndpointAddress {
   return {
     ip: backend.ip,

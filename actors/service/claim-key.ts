@@ -1,4 +1,5 @@
-// The claim of one address or port in the store: its key says what is claimed, its value by which Service.
+// Allocation records of IPs and node ports in the store. The key identifies the IP or port, and the value names the
+// Service that holds it.
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import type { Bucket } from '../../messaging/ports.ts';
 import { hasCode } from '../../schemas/errors.ts';
@@ -13,7 +14,7 @@ export const CLAIM_PLURALS = {
 export type ClaimKind = keyof typeof CLAIM_PLURALS;
 const KINDS = { address: 'ServiceAddress', port: 'NodePort', balancer: 'LoadBalancerAddress' } as const;
 
-/** Who has it. */
+/** The Service that holds an allocation. */
 export interface Holder {
   readonly namespace: string;
   readonly service: string;
@@ -21,7 +22,7 @@ export interface Holder {
 }
 
 export interface ClaimSpec extends Holder {
-  /** What is claimed: `10.96.0.10`, `30080`. */
+  /** The allocated IP or port, such as `10.96.0.10` or `30080`. */
   readonly value: string;
 }
 
@@ -37,21 +38,21 @@ export function isSameService(left: Holder, right: Holder): boolean {
   return left.namespace === right.namespace && left.service === right.service;
 }
 
-/** A store that cannot say whether it wrote is asked no more than so often. */
+/** Limit on write attempts after a conflict or an unknown outcome. */
 const ATTEMPTS = 5;
 
-/** One claim as it was written. */
+/** The result of a successful allocation. */
 export interface Taken {
   readonly kind: ClaimKind;
   readonly value: string;
   readonly revision: number;
-  /** Nobody had it, nor did this Service. */
+  /** True when no record existed before, not even one of this Service. */
   readonly isNew: boolean;
 }
 
 /**
- * Takes it; resolves to undefined when another Service has it. Safe to repeat. What the Service has already is written
- * again, so that whoever is about to free it finds it changed.
+ * Allocates the value. Resolves to undefined when another Service holds it. Idempotent. An allocation that the Service
+ * already holds is rewritten, so that a concurrent release fails its revision check.
  */
 export async function take(
   bucket: Bucket,
@@ -75,7 +76,8 @@ export async function take(
       if (!hasCode(error, 'STALE_REVISION', 'UNSURE') || attempt >= ATTEMPTS) throw error;
     }
     const kept = await readKept(bucket, id);
-    // Of an object of this name that is no more, or a creation that came to nothing: there is one of a name at a time.
+    // A record with this Service's name is reusable. Names are unique, so it is left over from a deleted Service or a
+    // failed create.
     if (kept && !isSameService(claimIn(kept.record), holder)) return undefined;
     former = kept?.revision ?? 0;
   }
@@ -92,7 +94,7 @@ export async function isAvailable(
   return !kept || isSameService(claimIn(kept.record), holder);
 }
 
-/** Lets it go as it was at `decidedAt`, a revision of the bucket: not what somebody has taken since, be it itself. */
+/** Releases the allocation unless it was written after bucket revision `decidedAt`, even by the same Service. */
 export async function letGo(
   bucket: Bucket,
   { kind, value }: Pick<Taken, 'kind' | 'value'>,
@@ -106,7 +108,7 @@ export async function letGo(
     await free(bucket, claimKey(kind, value), kept.revision);
 }
 
-/** Nothing happens when it is not what it was at that revision. */
+/** Deletes an allocation record. Does nothing if it has changed since that revision. */
 export async function free(bucket: Bucket, key: string, revision: number): Promise<void> {
   try {
     await bucket.delete(key, revision);

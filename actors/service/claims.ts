@@ -1,5 +1,5 @@
-// What a Service claims before it is stored: its address, its node ports, and the port at which a load balancer asks
-// about a node. What it asks for by name it gets or is refused; what it leaves open it is given.
+// Allocates a Service's cluster IP, node ports and health check node port before the Service is stored. A requested
+// value is allocated or the write is rejected. An unset value is picked from the pool.
 import { TroupeError } from '../../schemas/errors.ts';
 import { Findings } from '../../schemas/findings.ts';
 import { sameJson } from '../../schemas/same-json.ts';
@@ -33,7 +33,7 @@ export interface ServicePools {
   readonly nodePorts: Pool;
 }
 
-/** How often, and how long apart, what another seems to have is looked at again: it may just be letting it go. */
+/** Delays between retries of a value that another Service holds, since it may be about to release it. */
 const RETRY_MS = [20, 50, 100, 200] as const;
 const PORT_TAKEN = 'provided port is already allocated';
 
@@ -54,9 +54,9 @@ class Taking {
   private readonly claiming: Claiming;
   private readonly pools: ServicePools;
   private readonly holder: Holder;
-  /** What it holds already, as `kind/value`. */
+  /** The allocations that the Service already holds, as `kind/value`. */
   private readonly kept: ReadonlySet<string>;
-  /** Ports that it has by this change: one of a node is not to be two things at once. */
+  /** Node ports used by this write, so that no port is assigned twice. */
   private readonly ports = new Set<string>();
   private readonly taken: Taken[] = [];
 
@@ -70,7 +70,7 @@ class Taking {
     );
   }
 
-  /** A headless Service whose endpoints are its user's may say what it likes. */
+  /** A headless Service without a selector may specify any IP families. */
   checkFamilies({ clusterIP, selector = {}, ipFamilyPolicy, ipFamilies = [] }: ServiceSpec): void {
     if (clusterIP === HEADLESS && Object.keys(selector).length === 0) return;
     const findings = new Findings();
@@ -86,7 +86,7 @@ class Taking {
     if (findings.causes.length > 0) throw invalid(serviceKind, this.claiming.id.name, findings.causes);
   }
 
-  /** All that it needs, or nothing: who is refused one thing keeps no other from anybody. */
+  /** Allocates everything or nothing, so that a rejected write holds no IP or port. */
   async all(spec: ServiceSpec): Promise<Partial<ServiceSpec>> {
     const given: Partial<ServiceSpec> = {};
     try {
@@ -100,7 +100,10 @@ class Taking {
     }
   }
 
-  /** What was there before may be needed by a change that this host knows nothing of. What is left is swept up. */
+  /**
+   * Releases only new allocations, since a concurrent write may need the older ones. The leak sweep frees any
+   * leftovers.
+   */
   private async giveBack(): Promise<void> {
     const fresh = this.taken.filter(({ isNew }) => isNew);
     const { bucket } = this.claiming;
@@ -127,8 +130,8 @@ class Taking {
   }
 
   /**
-   * Those asked for first, so that none of them is given to another port. What is claimed is the number, for every
-   * protocol, as in Kubernetes: nobody else can have the other half of a port.
+   * Allocates requested ports first, so that none of them is picked for another port. As in Kubernetes, an allocation
+   * covers the port number for all protocols, so another Service cannot use it with a different protocol.
    */
   private async nodePorts(spec: ServiceSpec): Promise<ServicePort[]> {
     const { ports = [] } = spec;
@@ -143,7 +146,7 @@ class Taking {
     return given;
   }
 
-  /** After the node ports, none of which it may be. */
+  /** Runs after the node ports are allocated, since it must differ from all of them. */
   private async healthPort(asked: number | undefined): Promise<number> {
     if (!asked) return this.anyPort();
     const path = 'spec.healthCheckNodePort';
@@ -181,7 +184,10 @@ class Taking {
     return false;
   }
 
-  /** The first that nobody has. What the view shows as taken is not asked for; what it does not show yet is refused. */
+  /**
+   * Allocates the first free value. Skips values that the view shows as taken; the store rejects those that it does not
+   * show yet.
+   */
   private async any(kind: ClaimKind, pool: Pool, taken: ReadonlySet<string>): Promise<string | undefined> {
     const { view } = this.claiming;
     const { namespace, service } = this.holder;
@@ -209,8 +215,8 @@ class Taking {
 }
 
 /**
- * That of the port with the same number and another protocol, unless a third one has it by this protocol: clients of
- * DNS or SIP expect both at one number.
+ * Returns the node port of the port with the same number and another protocol, unless a third port already uses it with
+ * this protocol. DNS and SIP clients expect both protocols on one number.
  */
 function sharedPort({ port, protocol }: ServicePort, all: readonly ServicePort[]): number | undefined {
   const isTaken = (nodePort: number) =>

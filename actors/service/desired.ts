@@ -1,4 +1,4 @@
-// The objects that say where the packets of a Service go, as they should be: EndpointSlices and Endpoints. Pure.
+// Builds the desired EndpointSlices and Endpoints of a Service. Pure.
 import type { KubeObject, ObjectMeta } from '../../schemas/object.ts';
 import { isHeadless } from '../../schemas/service/defaults.ts';
 import { type EndpointSlice, MANAGED_BY, SERVICE_NAME } from '../../schemas/service/endpoint-slice.ts';
@@ -8,14 +8,14 @@ import { type Backend, endpointFor, portsFor } from './backend.ts';
 import type { Content, Group } from './slices.ts';
 import { OVER_CAPACITY, subsetsFor } from './subsets.ts';
 
-/** Who writes them, in the words by which tools of Kubernetes know them. */
+/** Values of the managed-by label, matching the names of Kubernetes' controllers. */
 export const SLICES_BY = 'endpointslice-controller.k8s.io';
 export const MIRRORED_BY = 'endpointslicemirroring-controller.k8s.io';
 export const ENDPOINTS_MANAGED_BY = 'endpoints.kubernetes.io/managed-by';
 const ENDPOINTS_BY = 'endpoint-controller';
 const HEADLESS_LABEL = 'service.kubernetes.io/headless';
 
-/** The endpoints of a Service with a selector, those with the same ports together. */
+/** Groups the endpoints of a Service with a selector by their ports. */
 export function groupsFor(
   service: Service,
   backends: readonly Backend[],
@@ -81,7 +81,7 @@ export function endpointsFor(service: Service, backends: readonly Backend[]): En
   return { apiVersion: 'v1', kind: 'Endpoints', metadata, subsets };
 }
 
-/** They carry the labels of their Service, and belong to it. */
+/** The objects inherit the labels of their Service and are owned by it. */
 function metadataFor({ metadata, spec }: Service, name: string, own: Record<string, string>): ObjectMeta {
   const { namespace, uid = '', labels } = metadata;
   const headless: Record<string, string> = spec && isHeadless(spec) ? { [HEADLESS_LABEL]: '' } : {};
@@ -94,7 +94,7 @@ function metadataFor({ metadata, spec }: Service, name: string, own: Record<stri
   };
 }
 
-/** True when nothing in `wanted` differs from what is there. */
+/** True when the existing object already matches `wanted`. */
 export function isPublished(
   wanted: KubeObject,
   there: KubeObject | undefined,

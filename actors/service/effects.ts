@@ -1,4 +1,4 @@
-// The effects of a Service: it allocates and releases addresses and ports. Each is safe to repeat.
+// Effects of the Service actor: allocates and releases IPs and ports. All are idempotent.
 import { bucketsOf } from '../../messaging/subjects.ts';
 import type { EffectsOf } from '../kernel/registry/define-kind.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';

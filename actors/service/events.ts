@@ -1,4 +1,5 @@
-// What a Service hears, beside the kernel's own events. Wire codec and machine event in one.
+// Events of the Service actor, in addition to the kernel's. Each codec defines both the wire format and the machine
+// event.
 
 import * as t from 'io-ts';
 import { Balanced } from './load-balancer/balanced.ts';
@@ -7,13 +8,13 @@ import type { Claim } from './sweep.ts';
 const kinds = t.union([t.literal('address'), t.literal('port'), t.literal('balancer')]);
 const Held = t.type({ kind: kinds, value: t.string }, 'Held');
 
-/** What it held and needed no more is free for others. */
+/** These allocations, which the Service no longer needs, were released. */
 export const ServiceReleased = t.type(
   { type: t.literal('service.released'), released: t.array(Held) },
   'ServiceReleased',
 );
 
-/** What its load balancer has for it. */
+/** The Service's load balancer assignment changed. */
 export const ServiceBalanced = t.type(
   { type: t.literal('service.balanced'), balanced: Balanced },
   'ServiceBalanced',

@@ -1,4 +1,4 @@
-// The `kubernetes` Service, at which pods reach the API. The default namespace recreates it when it is deleted.
+// The `kubernetes` Service, through which pods reach the API. The default namespace recreates it when it is deleted.
 import { keyOf } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { addressPool } from './ranges.ts';

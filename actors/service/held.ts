@@ -1,4 +1,4 @@
-// What a Service holds for itself alone, as its spec and its load balancer say. Pure.
+// Lists the IPs and ports that a Service holds, from its spec and its load balancer assignment. Pure.
 import { hasAddress, hasHealthPort, hasNodePorts } from '../../schemas/service/defaults.ts';
 import type { ServiceSpec } from '../../schemas/service/spec.ts';
 import type { ActorRecord } from '../kernel/store/record.ts';
@@ -14,7 +14,7 @@ export function heldBy(spec: ServiceSpec | undefined, balanced?: Balanced): Held
   if (!spec) return [];
   const held: Held[] = [];
   if (hasAddress(spec) && spec.clusterIP) held.push({ kind: 'address', value: spec.clusterIP });
-  // Others may say ports as well, and were never given them.
+  // Services of other types can specify node ports too, but those are never allocated.
   const ports = new Set(hasNodePorts(spec) ? spec.ports?.map(({ nodePort }) => nodePort) : []);
   if (hasHealthPort(spec)) ports.add(spec.healthCheckNodePort);
   for (const port of ports) if (port) held.push({ kind: 'port', value: String(port) });
@@ -22,7 +22,7 @@ export function heldBy(spec: ServiceSpec | undefined, balanced?: Balanced): Held
   return held;
 }
 
-/** The same of what is stored; nothing of a Service that is not there. */
+/** Returns the allocations of a stored Service, or none if it does not exist. */
 export function heldIn(record: ActorRecord | undefined): Held[] {
   const balanced = record?.actor.context.balanced as Balanced | undefined;
   return heldBy(record?.object.spec as ServiceSpec | undefined, balanced);

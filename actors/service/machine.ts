@@ -1,5 +1,5 @@
-// The decisions of a Service: it waits for the address of its load balancer, keeps its Endpoint set in existence, and
-// releases the addresses and ports that it no longer needs.
+// State machine of a Service. It waits for its load balancer IP, recreates its Endpoint set when that is missing, and
+// releases the IPs and ports that it no longer needs.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import type { Service } from '../../schemas/service/kind.ts';
@@ -11,11 +11,13 @@ import type { Claim } from './sweep.ts';
 
 export interface ServiceContext {
   readonly object: Service;
-  /** What it holds since its last change. */
+  /** The allocations that the current spec uses. */
   readonly held: readonly Held[];
-  /** What it holds and needs no more. */
+  /** Allocations that are no longer needed and not yet released. */
   readonly surplus: readonly Held[];
-  /** What its load balancer has for it; undefined before it says so, and for Services without one. */
+  /**
+   * The load balancer assignment. Undefined until the first one, and for Services without the built-in load balancer.
+   */
   readonly balanced?: KeptBalanced;
 }
 

@@ -1,5 +1,5 @@
-// What a Service reconciles: its load balancer and the existence of its Endpoint set. The `kubernetes` Service also
-// frees the cluster's leaked addresses and ports.
+// The inputs of a Service's reconcile: its load balancer and the existence of its Endpoint set. The `kubernetes`
+// Service also frees the cluster's leaked IPs and ports.
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
 import { endpointsKind } from '../../schemas/service/endpoints.ts';
 import type { Service } from '../../schemas/service/kind.ts';

@@ -1,22 +1,22 @@
-// The addresses and ports that Services are given: which there are, and in which order a Service that does not say is
-// offered them. The order depends on its name alone, so that a claim tried again finds what it took before. Pure.
+// Pools of cluster IPs and node ports, and the order in which their values are tried for a Service that requests none.
+// The order depends only on the Service's name, so a retry finds the value that it allocated before. Pure.
 import { hashOf } from '../../messaging/identity.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { dotted, networkOf, parseRange } from '../../schemas/ipv4-range.ts';
 
-/** Numbers from `first` on, `size` of them; the first `reserved` are for those who ask for one by name. */
+/** A range of `size` values. The first `reserved` values are set aside for explicit requests. */
 export interface Pool {
   readonly size: number;
   readonly reserved: number;
-  /** How the range is written. */
+  /** The range in text form. */
   readonly text: string;
-  /** What the number is in the words of users: an address, a port. */
+  /** Returns the IP or port at this index. */
   at(index: number): string;
-  /** Undefined when it is not of the range. */
+  /** Returns undefined for a value outside the range. */
   indexOf(value: string): number | undefined;
 }
 
-/** As Kubernetes: an address given by the cluster is not from the lower part while the upper one has some left. */
+/** As in Kubernetes, dynamic allocation uses the lower band only after the upper band is exhausted. */
 const MOST_RESERVED = 256;
 const MOST_RESERVED_PORTS = 128;
 const LEAST_RESERVED = 16;
@@ -25,7 +25,7 @@ function reservedOf(size: number, share: number, most: number): number {
   return size < LEAST_RESERVED ? 0 : Math.min(Math.max(LEAST_RESERVED, Math.floor(size / share)), most);
 }
 
-/** IPv4 addresses of a network such as `10.96.0.0/16`, without its first and last. Throws INVALID. */
+/** Returns the pool of an IPv4 CIDR such as `10.96.0.0/16`, without its first and last address. Throws INVALID. */
 export function addressPool(text: string): Pool {
   const range = networkOf(text) === undefined ? undefined : parseRange(text);
   const prefix = Number(text.split('/')[1]);
@@ -47,7 +47,7 @@ export function addressPool(text: string): Pool {
   };
 }
 
-/** Ports such as `30000-32767`. Throws INVALID. */
+/** Returns the pool of a port range such as `30000-32767`. Throws INVALID. */
 export function portPool(text: string): Pool {
   const [, low, high] = /^(\d{1,5})-(\d{1,5})$/.exec(text) ?? [];
   const [first, last] = [Number(low), Number(high)];
@@ -68,7 +68,7 @@ export function portPool(text: string): Pool {
   };
 }
 
-/** All of the pool, as they are offered to `name`: those that are not reserved first. */
+/** Yields all values of the pool in the order in which they are tried for `name`, with the reserved ones last. */
 export function* offersFor(name: string, { size, reserved, at }: Pool): Iterable<string> {
   const free = size - reserved;
   const start = hashOf(name) % Math.max(1, free);

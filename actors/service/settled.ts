@@ -1,6 +1,6 @@
-// The ranges of a cluster's Services and pods: settled by its first host, kept in the cluster record, and the same for
-// every host from then on. A host that is told others is refused, since two that give from different ranges would each
-// refuse what the other gave. Pure.
+// The Service and pod ranges of a cluster. The first host stores them in the cluster record, and they cannot change
+// afterwards. A host configured with other ranges is refused, since hosts with different ranges would reject each
+// other's allocations. Pure.
 
 import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -21,13 +21,13 @@ export interface ServiceRanges {
 
 export const SERVICE_RANGES: ServiceRanges = { network: '10.96.0.0/16', nodePorts: '30000-32767' };
 
-/** By which flag each is said. */
+/** The command-line flag that sets each range. */
 const FLAGS = {
   network: 'service-cluster-ip-range',
   nodePorts: 'service-node-port-range',
   podNetwork: 'cluster-cidr',
 } as const;
-/** Room for 4,096 nodes. Allocation scans every range of the network. */
+/** Allows 4,096 nodes. Allocation scans every range of the network. */
 const SHORTEST_POD_PREFIX = 12;
 const RESERVED_NETWORKS = ['0.0.0.0/8', '127.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'];
 
@@ -36,12 +36,12 @@ export function networksOf({ podNetwork, network }: Partial<ServiceRanges> = {})
   return { podNetwork: podNetwork ?? POD_NETWORK, serviceNetwork: network ?? SERVICE_RANGES.network };
 }
 
-/** What is to be settled where nothing is yet. Throws INVALID. */
+/** Returns the ranges to store for a new cluster. Throws INVALID. */
 export function rangesToSettle(said: Partial<ServiceRanges> = {}): ServiceRanges {
   return { ...SERVICE_RANGES, ...checkedRanges(said) };
 }
 
-/** What holds for the cluster. Throws CONFLICT when other ranges are said. */
+/** Returns the cluster's stored ranges. Throws CONFLICT when different ranges are configured. */
 export function settledRanges(
   { services }: Settled,
   cluster: string,
@@ -52,7 +52,7 @@ export function settledRanges(
   return ranges;
 }
 
-/** As they are written: `10.96.1.7/16` is `10.96.0.0/16`. Throws INVALID. */
+/** Validates ranges and returns them in canonical form: `10.96.1.7/16` becomes `10.96.0.0/16`. Throws INVALID. */
 export function checkedRanges({
   network,
   nodePorts,

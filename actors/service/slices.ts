@@ -1,10 +1,10 @@
-// Spreads the endpoints of a Service over slices so that little is written when little changes: an endpoint stays in
-// its slice, new ones fill what has room, and only what no slice has room for begins a new one. Pure.
+// Distributes a Service's endpoints over EndpointSlices with as few writes as possible. An endpoint stays in its slice,
+// new endpoints fill existing slices, and only the remainder creates new slices. Pure.
 
 import { sameJson } from '../../schemas/same-json.ts';
 import type { Endpoint, EndpointSlice, SlicePort } from '../../schemas/service/endpoint-slice.ts';
 
-/** Endpoints in one slice. */
+/** Maximum number of endpoints in one slice. */
 export const SLICE_SIZE = 100;
 
 /** Endpoints that have the same ports. */
@@ -19,16 +19,16 @@ export interface Content {
 }
 
 export interface SlicePlan {
-  /** What the slice of that name is to hold; those that hold it already are not among them. */
+  /** New content by slice name. Unchanged slices are omitted. */
   readonly change: ReadonlyMap<string, Content>;
   readonly create: readonly Content[];
-  /** Names. */
+  /** Names of the slices to delete. */
   readonly remove: readonly string[];
 }
 
 type Known = Pick<EndpointSlice, 'metadata' | 'endpoints' | 'ports'>;
 
-/** A Service without endpoints has one slice without any. */
+/** A Service without endpoints has one empty slice. */
 const NOTHING: Content = { ports: [], endpoints: [] };
 
 export function planSlices(groups: readonly Group[], known: readonly Known[]): SlicePlan {
@@ -54,7 +54,7 @@ export function planSlices(groups: readonly Group[], known: readonly Known[]): S
         change.set(slice.metadata.name, { ports, endpoints: content });
     }
   }
-  // Between a slice that goes and another that comes there would be a moment without either.
+  // Reuse obsolete slices, since deleting one and creating another would leave a moment with neither.
   while (create.length > 0 && left.size > 0) {
     const content = create.shift()!;
     const slice = nearestTo(content, left);
@@ -72,14 +72,14 @@ export function planSlices(groups: readonly Group[], known: readonly Known[]): S
   return { change, create, remove: remove.map(({ metadata }) => metadata.name) };
 }
 
-/** One that has some of these endpoints already, if there is one: they are not to change places either. */
+/** Prefers a slice that already has some of these endpoints, so that they do not move between slices. */
 function nearestTo({ endpoints }: Content, slices: ReadonlySet<Known>): Known {
   const wanted = new Set(endpoints.map(keyOf));
   const all = [...slices];
   return all.find((slice) => slice.endpoints.some((one) => wanted.has(keyOf(one)))) ?? all[0]!;
 }
 
-/** What the slice keeps, as it is now; taken from those that wait for a place. */
+/** Returns the current versions of the endpoints that stay in the slice, and removes them from `unassigned`. */
 function stayingIn(slice: Known, waiting: Map<string, Endpoint>): Endpoint[] {
   const staying: Endpoint[] = [];
   for (const endpoint of slice.endpoints) {
@@ -92,7 +92,7 @@ function stayingIn(slice: Known, waiting: Map<string, Endpoint>): Endpoint[] {
   return staying;
 }
 
-/** Slices that are written anyway come first, and of the others the fullest. */
+/** Orders slices for filling: first those that must be written anyway, then the fullest. */
 function roomiestLast(slices: readonly Known[], filled: ReadonlyMap<Known, Endpoint[]>): Known[] {
   const isWritten = (slice: Known) => !sameJson(filled.get(slice)!, slice.endpoints);
   const lengthOf = (slice: Known) => filled.get(slice)!.length;
@@ -102,7 +102,7 @@ function roomiestLast(slices: readonly Known[], filled: ReadonlyMap<Known, Endpo
     .map(({ slice }) => slice);
 }
 
-/** Endpoints of one pod are the same endpoint, whatever has become of it. */
+/** Identifies an endpoint by its pod's UID, so that it keeps its identity when its state changes. */
 function keyOf({ targetRef, addresses }: Endpoint): string {
   return targetRef?.uid ?? addresses.join(',');
 }

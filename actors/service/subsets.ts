@@ -1,11 +1,11 @@
-// The endpoints of a Service in the older form: addresses that have the same ports stand together. Pure.
+// Builds the subsets of the legacy Endpoints API, which group addresses that have the same ports. Pure.
 import type { EndpointPort, EndpointSubset } from '../../schemas/service/endpoints.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import { addressFor, type Backend, portsFor } from './backend.ts';
 
-/** Addresses that one object may have, as in Kubernetes; the older form shows no more. */
+/** Limit on the addresses in one Endpoints object, as in Kubernetes. The rest are truncated. */
 export const MOST_ADDRESSES = 1_000;
-/** On Endpoints that do not show all. */
+/** The annotation on truncated Endpoints. */
 export const OVER_CAPACITY = 'endpoints.kubernetes.io/over-capacity';
 
 export interface Subsets {
@@ -13,7 +13,7 @@ export interface Subsets {
   readonly isCut: boolean;
 }
 
-/** Those that take connections come before the others when there is not room for all. */
+/** When the list is truncated, ready addresses take precedence. */
 export function subsetsFor(service: Service, backends: readonly Backend[]): Subsets {
   const isPublished = service.spec?.publishNotReadyAddresses === true;
   const shown = backends.filter(({ isEnding }) => isPublished || !isEnding);

@@ -1,5 +1,6 @@
-// Finds leaked addresses and ports: allocated for a creation that was never stored, or for a Service whose host died
-// before it released them. One counts as leaked only after a paused host can no longer store the Service it is for.
+// Finds leaked IPs and ports: those allocated for a Service that was never stored, or whose host crashed before
+// releasing them. An allocation counts as leaked only once a paused host can no longer store the Service that it is
+// for.
 
 import { type ActorId, idOfKey, keyOf } from '../../messaging/identity.ts';
 import type { Bucket, Timer } from '../../messaging/ports.ts';
@@ -11,7 +12,7 @@ import { CLAIM_PLURALS, type ClaimKind, type ClaimSpec, claimIn, free } from './
 import { FIRST_SERVICE } from './first.ts';
 import { heldIn, isIn } from './held.ts';
 
-/** How long a claim may be without its Service. */
+/** How long an allocation may exist without its Service before it counts as leaked. */
 export const UNHELD_MS = 60_000;
 const SERVICES = 'services';
 const KINDS = Object.keys(CLAIM_PLURALS) as ClaimKind[];
@@ -21,7 +22,7 @@ export interface Claim {
   readonly revision: number;
   readonly kind: ClaimKind;
   readonly spec: ClaimSpec;
-  /** Monotonic time since which its Service does not have it. */
+  /** Monotonic time since which its Service has not used the allocation. */
   unheldSince: number | undefined;
 }
 
@@ -98,7 +99,7 @@ export class ClaimSweep {
     });
   }
 
-  /** The allocations that have had no Service for long enough. */
+  /** Returns the allocations whose grace period has expired. */
   due(): Claim[] {
     const now = this.host.world.clock.monotonic();
     return [...this.claims.values()].filter(({ unheldSince = now }) => now - unheldSince >= UNHELD_MS);

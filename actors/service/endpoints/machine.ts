@@ -1,4 +1,4 @@
-// The decisions of an Endpoint set: it lists the pods that its Service selects, and publishes them as EndpointSlices.
+// State machine of an Endpoint set. It lists the pods that its Service selects, and publishes them as EndpointSlices.
 import { enqueueActions, setup } from 'xstate';
 import { derivedStates } from '../../kernel/registry/derived-states.ts';
 import { kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';

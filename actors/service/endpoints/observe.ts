@@ -1,4 +1,4 @@
-// What an Endpoint set depends on: its Service, the selected pods, their nodes' zones and its EndpointSlices.
+// Watches for an Endpoint set: its Service, the selected pods, their nodes' zones and its EndpointSlices.
 import type { AnyEventObject } from 'xstate';
 import { type ActorId, idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { nodeKind } from '../../../schemas/node.ts';
@@ -57,7 +57,7 @@ function selectorFor(labels: EndpointsContext['selector'] = {}): Selector | unde
   return requirements.length > 0 ? { requirements } : undefined;
 }
 
-/** By label: the owner reference of a slice names the Service, as in Kubernetes. */
+/** Maps a slice by its service-name label, since its owner reference points to the Service, as in Kubernetes. */
 export const sliceWatch: MappedWatch = {
   kind: endpointSliceKind,
   actors: (_slice, { entry }) => servedBy(entry),

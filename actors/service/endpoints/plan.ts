@@ -1,4 +1,4 @@
-// What the Endpoint set of a Service should be: its own subsets, and the writes that update its EndpointSlices. Pure.
+// Plans the Endpoint set of a Service: its own subsets, and the writes that update its EndpointSlices. Pure.
 
 import { sameJson } from '../../../schemas/same-json.ts';
 import { type EndpointSlice, endpointSliceKind } from '../../../schemas/service/endpoint-slice.ts';
@@ -31,7 +31,7 @@ export interface BackendsObserved {
   readonly backends: readonly Backend[];
   readonly slices: readonly ViewEntry[];
   readonly zoneOf: (node: string) => string | undefined;
-  /** Of the view. It seeds the names of new slices. */
+  /** Revision of the view. It seeds the names of new slices. */
   readonly revision: number;
 }
 

@@ -1,5 +1,5 @@
-// What a Service of type LoadBalancer has of its load balancer, and how users see it. Another load balancer than the
-// built-in one is named by the class of the Service, and writes its status itself. Pure.
+// The load balancer assignment of a LoadBalancer Service, and the status derived from it. A Service selects an external
+// load balancer with `loadBalancerClass`; that load balancer then writes the status itself. Pure.
 import * as t from 'io-ts';
 import type { Findings } from '../../../schemas/findings.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -7,7 +7,7 @@ import type { Service } from '../../../schemas/service/kind.ts';
 import type { ServiceSpec } from '../../../schemas/service/spec.ts';
 import { timestamp } from '../../../schemas/time.ts';
 
-/** The class of the built-in load balancer, which also serves those without a class. */
+/** The class of the built-in load balancer, which also serves Services without a class. */
 export const BALANCER_CLASS = 'troupe.dev/pool';
 export const ASSIGNED = 'LoadBalancerAssigned';
 
@@ -15,11 +15,11 @@ export const Balanced = t.intersection(
   [
     t.type({}),
     t.partial({
-      /** Where it is reached from outside. */
+      /** The external IP. */
       address: t.string,
-      /** Which node is to answer for that address. */
+      /** The node that announces the IP. */
       node: t.string,
-      /** Why it has none, or what is wrong though it keeps the one it has, in words. */
+      /** Why the Service has no IP, or a configuration error that does not affect its current IP. */
       problem: t.string,
     }),
   ],
@@ -27,7 +27,7 @@ export const Balanced = t.intersection(
 );
 export type Balanced = t.TypeOf<typeof Balanced>;
 
-/** As a Service keeps it: since when it has an address, or none. */
+/** The stored assignment, with the time at which the Service last gained or lost its IP. */
 export interface KeptBalanced extends Balanced {
   readonly since: number;
 }
@@ -38,12 +38,12 @@ export function isBalanced(spec: ServiceSpec | undefined): boolean {
   return spec.loadBalancerClass === undefined || spec.loadBalancerClass === BALANCER_CLASS;
 }
 
-/** What changes of it that users should hear of. */
+/** True when the change must be reported with an Event and a fact. */
 export function isNews(before: Balanced | undefined, now: Balanced): boolean {
   return before?.address !== now.address || before?.problem !== now.problem;
 }
 
-/** Kubernetes' own words for both. */
+/** Returns the Event for an assignment or a failure, with Kubernetes' reasons and messages. */
 export function occurrenceFor({ address, problem }: Balanced) {
   if (problem === undefined) {
     return {
@@ -80,7 +80,7 @@ function conditionFor({ address, node, problem, since }: KeptBalanced) {
   return { ...base, reason: node === undefined ? 'NoNode' : 'Assigned', message };
 }
 
-/** What users may write of a status: nothing but what a load balancer of another class gives. */
+/** Rejects a status update unless the Service uses an external load balancer class. */
 export function checkServiceStatus(after: KubeObject, findings: Findings): void {
   const { spec } = after as Service;
   if (spec?.type !== 'LoadBalancer') {

@@ -1,5 +1,5 @@
-// Where the pool of the built-in load balancer stands: in a ConfigMap, so that it can be changed while the cluster
-// runs, by whoever may change ConfigMaps. The first host that is given a pool writes it there.
+// Reads the address pool of the built-in load balancer from a ConfigMap, so that anyone who may edit it can change the
+// pool at runtime. The first host that is started with a pool creates the ConfigMap.
 import { keyOf } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { PoolNow } from './plan.ts';
@@ -21,7 +21,7 @@ export function poolTextIn(config: KubeObject | undefined): string | undefined {
   return typeof text === 'string' && text.trim() !== '' ? text : undefined;
 }
 
-/** What is written there may be anything. `services`: the network of the cluster's Services, of which none is given. */
+/** Parses the pool, which may be invalid. `services` is the Service CIDR, which the pool must not overlap. */
 export function poolIn(config: KubeObject | undefined, services: string): PoolNow {
   const text = poolTextIn(config);
   const where = `${FIELD} in configmap ${NAMESPACE}/${NAME}`;

@@ -1,4 +1,4 @@
-// Which nodes can announce the address of a load balancer.
+// Determines which nodes can announce a load balancer IP.
 
 import { isConditionTrue } from '../../../schemas/conditions.ts';
 import { NO_BALANCING, type Node } from '../../../schemas/node.ts';
@@ -6,10 +6,10 @@ import { summarize } from '../../kernel/dispatch/view-index.ts';
 import type { ViewEntry } from '../../kernel/store/view-entry.ts';
 import { isPodReady } from '../../pod/disruption/budgets.ts';
 
-/** On nodes that are to be left out, as in Kubernetes. */
+/** The Kubernetes label that excludes a node from load balancers. */
 const EXCLUDED = 'node.kubernetes.io/exclude-from-external-load-balancers';
 
-/** A cordoned node keeps its addresses: nothing is wrong with it. */
+/** A cordoned node is healthy, so it keeps announcing its IPs. */
 export const mayAnnounce = summarize(({ record: { object: node } }: ViewEntry<Node>): boolean => {
   const { labels, deletionTimestamp } = node.metadata;
   const { conditions = [] } = node.status ?? {};

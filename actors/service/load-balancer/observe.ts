@@ -1,5 +1,4 @@
-// What a Service of type LoadBalancer depends on: the address pool, the allocated addresses and the nodes that can
-// announce one.
+// Watches for a LoadBalancer Service: the address pool, the allocated IPs and the nodes that can announce one.
 import { idOfKey, keyOf } from '../../../messaging/identity.ts';
 import { configMapKind } from '../../../schemas/config-map.ts';
 import { nodeKind } from '../../../schemas/node.ts';
@@ -19,7 +18,7 @@ import { POOL_KEY, poolIn } from './config.ts';
 import { mayAnnounce } from './nodes.ts';
 import { announcerFor, planAddress } from './plan.ts';
 
-/** An allocation that did not succeed is tried again after this time. */
+/** Delay before a failed allocation is retried. */
 const RETRY_MS = 1_000;
 
 const balanced = new ViewIndex(serviceKind.plural, ({ record }) =>
@@ -38,7 +37,7 @@ export const BALANCER_WATCHES: readonly Watch[] = [
   },
 ];
 
-/** `network`: the range of cluster IPs, which the pool must not overlap. */
+/** `network` is the Service CIDR, which the pool must not overlap. */
 export function observeBalancer(
   scope: ObserveScope<ServiceContext>,
   network: string,
@@ -72,7 +71,7 @@ export function observeBalancer(
   return sameJson(current, wanted) ? undefined : { type: 'service.balanced', balanced: wanted };
 }
 
-/** With `externalTrafficPolicy: Local`, only nodes that have a ready endpoint. */
+/** Returns the nodes that can announce the IP. With `externalTrafficPolicy: Local`, they must have a ready endpoint. */
 function nodesFor({ self, context, view }: ObserveScope<ServiceContext>): ReadonlySet<string> {
   const able = [...view.all(nodeKind.plural)].filter(mayAnnounce).map(({ key }) => idOfKey(key).name);
   if (context.object.spec?.externalTrafficPolicy !== 'Local') return new Set(able);

@@ -1,35 +1,34 @@
-// What is to become of a Service's address outside: kept, claimed, or not to be had; and which node is to answer for
-// it. Pure.
+// Decides whether a Service keeps its external IP, allocates one or gets none, and which node announces it. Pure.
 import { hashOf } from '../../../messaging/identity.ts';
 import type { Service } from '../../../schemas/service/kind.ts';
 import { offersFor, type Pool } from '../ranges.ts';
 import type { Balanced } from './balanced.ts';
 
 export type AddressPlan =
-  /** `problem`: what keeps it from being looked at again. */
+  /** `problem` is a pool configuration error that prevents validating the IP. */
   | { readonly keep: string; readonly problem?: string }
-  /** Those to be tried, the best first. */
+  /** The IPs to try to allocate, in order of preference. */
   | { readonly claim: readonly string[] }
   | { readonly problem: string };
 
-/** Tried in one go; what the view shows as free hardly ever is not. */
+/** IPs tried in one attempt. An IP that the view shows as free is rarely taken. */
 const MOST_TRIED = 16;
 
 export interface PoolNow {
-  /** Undefined when none is configured, or what is configured is none. */
+  /** Undefined when the pool is not configured or is invalid. */
   readonly pool: Pool | undefined;
-  /** Why there is none. */
+  /** Why `pool` is undefined. */
   readonly problem: string;
 }
 
-/** `isFree`: nobody else has it, as far as is known. */
+/** `isFree` returns true if the view shows no other Service holding the IP. */
 export function planAddress(
   { metadata, spec }: Service,
   had: string | undefined,
   { pool, problem }: PoolNow,
   isFree: (address: string) => boolean,
 ): AddressPlan {
-  // A slip of the pen in the pool, or its being made anew, takes no address from anybody.
+  // A typo in the pool, or recreating its ConfigMap, must not take an IP away from a Service.
   if (!pool) return had === undefined ? { problem } : { keep: had, problem };
   const wished = spec?.loadBalancerIP || undefined;
   if (wished !== undefined && pool.indexOf(wished) === undefined) {
@@ -51,8 +50,8 @@ export function planAddress(
 }
 
 /**
- * The one that answers stays while it can. Otherwise the choice depends on the names alone, so that every host would
- * make the same, and Services are spread over the nodes.
+ * Keeps the current announcer while it is eligible. Otherwise picks a node by hashing the names, so that every host
+ * makes the same choice and Services spread over the nodes.
  */
 export function announcerFor(
   service: string,

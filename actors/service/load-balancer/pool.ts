@@ -1,5 +1,4 @@
-// The addresses that the built-in load balancer gives, as its users write them: networks and ranges, separated by
-// commas. Pure.
+// Parses the address pool of the built-in load balancer: a comma-separated list of CIDRs and ranges. Pure.
 import { TroupeError } from '../../../schemas/errors.ts';
 import { dotted, parseRange, type Range } from '../../../schemas/ipv4-range.ts';
 import type { Pool } from '../ranges.ts';
@@ -9,8 +8,8 @@ const RULE =
   'must be IPv4 networks or ranges, such as 192.0.2.0/28 or 192.0.2.10-192.0.2.20, separated by commas';
 
 /**
- * Every address of a network is one to be given, its first and last, too; none may be of `services`, the network of the
- * cluster's Services. Throws INVALID.
+ * Every address of a CIDR is allocatable, including the first and last. The pool must not overlap `services`, the
+ * Service CIDR. Throws INVALID.
  */
 export function balancerPool(text: string, services?: string): Pool {
   const ranges = joined(partsOf(text).map((part) => rangeOf(part, text)));
@@ -68,7 +67,7 @@ function rangeOf(part: string, text: string): Range {
   }
 }
 
-/** In order, those that touch or overlap as one. */
+/** Sorts the ranges and merges those that are adjacent or overlap. */
 function joined(ranges: readonly Range[]): Range[] {
   const all: Range[] = [];
   for (const range of [...ranges].sort((left, right) => left.first - right.first)) {

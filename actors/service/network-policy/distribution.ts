@@ -12,7 +12,7 @@ import { endpointOf, POLICIES, resolvePolicies } from './resolve.ts';
 const BATCH_MS = 20;
 const BATCH_MS_PER_NODE = 5;
 
-/** Returns a function that stops it. */
+/** Returns a function that stops the distribution. */
 export function distributePolicies(host: SourceHost): () => void {
   const { view, bucket, subjects } = host;
   const { bus, clock } = host.world;

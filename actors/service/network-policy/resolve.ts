@@ -111,7 +111,7 @@ class Resolver {
     return [...(ports.length === 0 ? [{ peers }] : allowed), ...this.toDns(namespace, to, ports)];
   }
 
-  /** A name can mean a different number in each destination pod. */
+  /** A named port can have a different number in each destination pod. */
   private toNamedPort(peers: number | undefined, port: PolicyPort): Allowance[] {
     const byNumber = new Map<number, Span[]>();
     for (const entry of this.view.all('pods')) {
@@ -148,7 +148,7 @@ class Resolver {
     });
   }
 
-  /** Undefined: any address. */
+  /** Returns the index of the peers' address set, or undefined for any address. */
   private peerSet(namespace: string, peers: readonly PolicyPeer[]): number | undefined {
     if (peers.length === 0) return undefined;
     if (!this.setsByPeers.has(peers)) {
