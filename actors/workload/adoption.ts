@@ -20,7 +20,7 @@ export interface Adoptable {
 }
 
 export class Adoption {
-  /** For the `watches` of the workload. */
+  /** The watch for matching orphans. The workload adds it to its `watches`. */
   readonly orphans: SelectorWatch;
   private readonly summary: (entry: ViewEntry) => Adoptable;
 
@@ -30,7 +30,10 @@ export class Adoption {
     this.orphans = { kind, selector: selectorIn, filter };
   }
 
-  /** Undefined when `owned` is exactly what the workload should control. Until then it must not count them. */
+  /**
+   * Returns the adoptions and releases that are due, or undefined if there are none. The workload must not count its
+   * objects until then.
+   */
   observe(
     scope: ObserveScope<ActorContext>,
     owned: readonly ViewEntry[],

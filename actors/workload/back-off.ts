@@ -1,13 +1,13 @@
-// How every workload slows down when the API refuses to create its pods, ReplicaSets or Jobs.
+// The backoff that all workloads use when the API refuses to create their pods, ReplicaSets or Jobs.
 import { backOff } from '../../schemas/back-off.ts';
 import type { ObserveScope } from '../kernel/dispatch/observation.ts';
 
 const FIRST_RETRY_MS = 1_000;
 const MAX_RETRY_MS = 300_000;
-/** Creations, and deletions, that may be outstanding. A change of the spec never waits behind more than these. */
+/** Limit on outstanding creations, and on outstanding deletions. A spec change never waits behind more than this. */
 export const AT_ONCE = 500;
 
-/** Refusals in a row, and the time of the last one in epoch milliseconds. */
+/** Number of consecutive refusals, and the time of the last one in epoch milliseconds. */
 export interface Refusal {
   readonly times: number;
   readonly at: number;
@@ -25,7 +25,10 @@ export function retryAt({ times, at }: Refusal): number {
   return at + retryDelayMs(times);
 }
 
-/** How many more pods may be requested. After a refusal, a single pod has to be created before the rest are tried. */
+/**
+ * Returns how many more pods may be requested. After a refusal, a single creation must succeed before the rest are
+ * tried.
+ */
 export function creatable(outstanding: number, wasRefused: boolean): number {
   return Math.max(0, (wasRefused ? 1 : AT_ONCE) - outstanding);
 }

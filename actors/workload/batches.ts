@@ -14,10 +14,10 @@ interface Budget {
   readonly waiting: { readonly size: number; readonly start: () => void }[];
 }
 
-/** By the stop signal of each host. */
+/** One budget per host, keyed by the host's stop signal. */
 const budgets = new WeakMap<AbortSignal, Budget>();
 
-/** Runs `work` for each item, in batches that take turns with those of other workloads. */
+/** Runs `work` for each item, in batches that are interleaved with those of other workloads. */
 export async function inBatches<T>(
   { signal, world: { clock } }: Pick<EffectScope, 'signal' | 'world'>,
   items: readonly T[],

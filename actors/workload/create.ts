@@ -4,16 +4,22 @@ import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import { isWebhookError } from '../admission/webhooks/review.ts';
 import type { EffectScope } from '../kernel/registry/definition.ts';
 
-/** The request may have been applied, or failed for a passing reason. The workload repeats it unchanged. */
+/**
+ * Errors after which the request may have been applied, or that are transient. The workload repeats the request
+ * unchanged.
+ */
 export const UNKNOWN = ['TIMEOUT', 'UNAVAILABLE', 'UNSURE', 'INTERNAL', 'STALE_FENCE'] as const;
 
-/** `exists`: the name is taken. `deleted`: an earlier copy of the request created the object, and it is gone again. */
+/**
+ * `exists`: the name is taken. `deleted`: an earlier copy of the request created the object, which has since been
+ * deleted.
+ */
 export type Creation =
   | { readonly outcome: 'created' | 'unknown' | 'deleted' }
   | { readonly outcome: 'exists'; readonly message: string }
   | { readonly outcome: 'refused'; readonly message: string; readonly isTerminating?: true };
 
-/** Sends `request` unless the namespace is terminating. As in Kubernetes, that refusal is not worth an Event. */
+/** Sends `request` unless the namespace is terminating. As in Kubernetes, that refusal causes no Event. */
 export async function tryCreate(
   { view, self }: EffectScope,
   request: () => Promise<unknown>,
@@ -30,7 +36,7 @@ export async function tryCreate(
     const { message } = error as TroupeError;
     if (hasCode(error, 'CONFLICT')) return { outcome: 'deleted' };
     if (hasCode(error, 'ALREADY_EXISTS')) return { outcome: 'exists', message };
-    // A webhook fails with 500, but before the commit.
+    // A webhook failure is a 500 too, but it happens before the commit, so the outcome is known.
     return hasCode(error, ...UNKNOWN) && !isWebhookError(error)
       ? { outcome: 'unknown' }
       : { outcome: 'refused', message };

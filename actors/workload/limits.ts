@@ -1,5 +1,5 @@
-// Refuses a workload that is larger than the cluster allows. A stored one that is too large can still be changed,
-// scaled down and deleted.
+// Rejects a workload that has more replicas than the cluster allows. An existing workload over the limit can still be
+// updated, scaled down and deleted.
 import type { Untyped } from '../../schemas/any.ts';
 import { Findings } from '../../schemas/findings.ts';
 import type { Kind } from '../../schemas/kind.ts';

@@ -1,4 +1,4 @@
-// How workloads have their pods made and ended. Each request may be repeated without harm.
+// Creates and deletes pods for workloads. All requests are idempotent.
 
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -8,13 +8,16 @@ import type { EffectScope, PerformEffect } from '../kernel/registry/definition.t
 import { inBatches } from './batches.ts';
 import { tryCreate, UNKNOWN } from './create.ts';
 
-/** Names of pods that are not to be, and why, where that is a fault. */
+/** The names of pods that were not created, and the reason if that was an error. */
 export interface Unmade {
   readonly names: string[];
   readonly message?: string;
 }
 
-/** `attemptOf`: of pods whose names come again, what tells this one from others; one that is taken is a fault then. */
+/**
+ * `attemptOf` is for workloads that reuse pod names, and identifies one creation of a name. With it, a name that is
+ * already taken is an error.
+ */
 export async function makePods(
   names: readonly string[],
   bodyOf: (name: string) => KubeObject | Promise<KubeObject>,
@@ -42,7 +45,7 @@ export async function makePods(
   return unmade.length === 0 ? undefined : { names: unmade, ...(message !== undefined && { message }) };
 }
 
-/** A pod of the template, controlled by its owner; `more`: labels of its own. */
+/** Builds a pod from the template, controlled by `owner`. `extraLabels` are added to the template's labels. */
 export function podOf(
   owner: KubeObject,
   name: string,
@@ -72,7 +75,7 @@ export const end: PerformEffect = async ({ pods }: { pods: Readonly<Record<strin
       await scope.ask(podId(scope, name), { type: 'object.delete', body: { preconditions: { uid } } });
       scope.note({ type: 'Normal', reason: 'SuccessfulDelete', message: `Deleted pod: ${name}` });
     } catch (error) {
-      // One that is gone, or is another one by now, has ended.
+      // A pod that no longer exists, or that has another UID now, is already deleted.
       if (hasCode(error, 'NOT_FOUND', 'CONFLICT', ...UNKNOWN)) return;
       const message = `Error deleting: ${(error as TroupeError).message}`;
       scope.note({ type: 'Warning', reason: 'FailedDelete', message });

@@ -7,7 +7,7 @@ export interface RolloutContext {
   readonly completedGeneration?: number;
 }
 
-/** Announced once per generation, so a pod that restarts later is no new rollout. */
+/** Announced once per generation, so a pod that restarts later does not count as a new rollout. */
 export function rolloutComplete({ generation, completedGeneration }: RolloutContext) {
   if (generation === completedGeneration) return undefined;
   return { type: 'announce', params: { fact: 'rollout-complete', generation } } as const;

@@ -1,5 +1,5 @@
-// The verb `scale` of what has replicas: how many there are to be, read and written as a Scale of autoscaling/v1,
-// whatever the kind. Who scales need not know the rest of the object.
+// The `scale` verb of kinds with replicas. It reads and writes the desired replicas as an autoscaling/v1 Scale, so a
+// client does not need to know the rest of the object.
 
 import { type ActorId, keyOf } from '../../messaging/identity.ts';
 import { joinOptions } from '../../messaging/verb-options.ts';
@@ -19,7 +19,10 @@ interface Asked {
   readonly spec?: { readonly replicas?: unknown };
 }
 
-/** Without a body it is read. Errors: `NOT_FOUND`, `INVALID`, `CONFLICT` when it has changed since. */
+/**
+ * A request without a body reads the scale. Errors: `NOT_FOUND`, `INVALID`, `CONFLICT` when the object has changed
+ * since it was read.
+ */
 export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router, registry }, request) => {
   const paths = registry.get(id.plural)?.kind.scale ?? REPLICAS;
   if (body === undefined || body === null || Object.keys(body).length === 0) {
@@ -27,7 +30,8 @@ export const scale: OwnVerb = async (id, body, { name, isHeard, bucket, router, 
     if (entry?.operation !== 'put') throw notFound(id);
     return scaleOf(presentRecord(decodeRecord(entry.value, entry.key), entry.revision), paths);
   }
-  // What came while it was paused or cut off was asked of others, too, and may have been undone since.
+  // A request that arrived while this host was paused or disconnected was also sent to other hosts, and may have been
+  // superseded since.
   if (!isHeard)
     throw new TroupeError('UNAVAILABLE', `host "${name}" was paused or disconnected: retry the request`);
   const { metadata = {}, spec } = checked(id, body as Asked);

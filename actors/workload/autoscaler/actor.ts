@@ -1,4 +1,4 @@
-// The HorizontalPodAutoscaler kind. It reads its metrics periodically, and at once when its spec changes.
+// The HorizontalPodAutoscaler kind. It reads its metrics periodically, and immediately when its spec changes.
 import { autoscalerKind } from '../../../schemas/autoscaler/kind.ts';
 import { defineKind } from '../../kernel/registry/define-kind.ts';
 import { measure, rescale, SERVED_KINDS } from './effects.ts';
@@ -6,7 +6,7 @@ import { AutoscalerEvent } from './events.ts';
 import { autoscalerMachine } from './machine.ts';
 
 const PERIOD_MS = 15_000;
-/** At zero replicas, the period is how long the first message waits. */
+/** Shorter period at zero replicas, since it bounds how long the first queued message waits for a pod. */
 const IDLE_PERIOD_MS = 2_000;
 
 export const HorizontalPodAutoscaler = defineKind({

@@ -11,7 +11,10 @@ interface ConsumerInfo {
   readonly error?: { readonly description: string };
 }
 
-/** Messages that are undelivered or unacknowledged. Validation has made sure that each name is one subject token. */
+/**
+ * Returns the number of undelivered and unacknowledged messages. Validation ensures that each name is one subject
+ * token.
+ */
 export async function readBacklog(
   bus: Bus,
   { metric }: NonNullable<MetricSpec['external']>,

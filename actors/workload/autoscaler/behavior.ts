@@ -5,7 +5,7 @@ const SCALE_DOWN_WINDOW_SECONDS = 300;
 
 type Behavior = AutoscalerSpec['behavior'];
 
-/** The current one has no `until`, so a steady recommendation causes no writes. */
+/** The current recommendation has no `until`, so a steady recommendation causes no writes. */
 export interface Recommendation {
   readonly replicas: number;
   readonly until?: number;
@@ -39,7 +39,7 @@ export function recommend(
   return [...within(others, Math.max(upMs, downMs), nowMs), { replicas }];
 }
 
-/** Moves only as far as all recommendations in the window agree. */
+/** Scales only as far as all recommendations in the stabilization window agree. */
 export function stabilize(
   history: readonly Recommendation[],
   current: number,
@@ -51,7 +51,7 @@ export function stabilize(
   return Math.min(Math.max(current, Math.min(...recent(upMs))), Math.max(...recent(downMs)));
 }
 
-/** Appends a change, and drops those that no policy looks at any more. */
+/** Appends a change, and drops changes that are older than every policy's period. */
 export function withChange(
   changes: readonly ScaleChange[],
   change: ScaleChange,
@@ -62,7 +62,7 @@ export function withChange(
   return [...changes.filter(({ at }) => at > change.at - longestMs), change];
 }
 
-/** The fewest and most replicas that the scaling policies allow now. */
+/** Returns the minimum and maximum replicas that the scaling policies allow now. */
 export function rateLimits(
   changes: readonly ScaleChange[],
   current: number,

@@ -1,5 +1,5 @@
-// The decisions of a HorizontalPodAutoscaler. A reading that changes nothing writes nothing, and a rescale that is lost
-// in a crash is decided again at the next reading.
+// State machine of a HorizontalPodAutoscaler. A reading that changes nothing causes no write, and a rescale that is
+// lost in a crash is computed again at the next reading.
 import { enqueueActions, setup } from 'xstate';
 import type { AutoscalerStatus } from '../../../schemas/autoscaler/spec.ts';
 import { sameJson } from '../../../schemas/same-json.ts';

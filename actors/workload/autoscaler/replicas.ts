@@ -8,9 +8,9 @@ import { addQuantities, nanosOf } from '../../../schemas/quantity.ts';
 import type { NodeUse } from '../../../schemas/usage.ts';
 import { isPodReady } from '../../pod/disruption/budgets.ts';
 
-/** For this long after a pod starts, its CPU usage counts only if it was ready for the whole sample. */
+/** During this period after a pod starts, its CPU usage counts only if it was ready for the whole sample. */
 const CPU_STARTUP_MS = 300_000;
-/** A pod whose readiness last changed this soon after its start has never been ready. */
+/** An unready pod whose readiness last changed within this time of its start has never been ready. */
 const FIRST_READINESS_MS = 30_000;
 
 export interface Sample {
@@ -21,9 +21,9 @@ export interface Sample {
 
 export interface Workload {
   readonly replicas: number;
-  /** Without failed and terminating pods. */
+  /** Excludes failed and terminating pods. */
   readonly pods: readonly Pod[];
-  /** By uid. */
+  /** Samples by pod UID. */
   readonly samples: ReadonlyMap<string, Sample>;
   readonly behavior: AutoscalerSpec['behavior'];
 }
@@ -48,7 +48,7 @@ function isTolerated(value: number, goal: number, { behavior }: Workload): boole
   return Math.abs(value - goal) * 1_000 <= millisOf(tolerance) * goal;
 }
 
-/** For a total that does not come from the pods, such as a backlog. */
+/** Estimates replicas for a metric that does not come from the pods, such as a backlog. */
 export function estimateExternal(value: number, target: MetricTarget, workload: Workload): Estimate {
   const { replicas, pods } = workload;
   const millis = value * 1_000;
@@ -61,7 +61,7 @@ export function estimateExternal(value: number, target: MetricTarget, workload: 
   }
   const goal = millisOf(target.value!);
   const needed = Math.ceil((millis * Math.max(1, pods.filter(isPodReady).length)) / goal);
-  // Pods that are still starting are no reason to scale down.
+  // Do not scale down just because some pods are still starting.
   const stays = replicas > 0 && (isTolerated(millis, goal, workload) || (millis > goal && needed < replicas));
   return { replicas: stays ? replicas : needed, current: { value: quantityOf(millis) } };
 }

@@ -1,4 +1,4 @@
-// The actor of a CronJob: its machine, events, effects and status tied together for the kernel.
+// Defines the CronJob kind from its machine, events, effects and status.
 
 import { timestamp } from '../../../schemas/time.ts';
 import { type CronJobStatus, cronJobKind } from '../../../schemas/workload/cron-job.ts';

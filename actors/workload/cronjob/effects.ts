@@ -1,5 +1,5 @@
-// What a CronJob does in the world: it has Jobs made and has old ones go. Each may be repeated without harm; none
-// decides anything.
+// Effects of the CronJob actor: creates Jobs and deletes old ones. Both are idempotent, and the machine makes the
+// decisions.
 import { hasCode } from '../../../schemas/errors.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';

@@ -1,4 +1,5 @@
-// What a CronJob hears, beside the kernel's own events. Wire codec and machine event in one.
+// Events of the CronJob actor, in addition to the kernel's. Each codec defines both the wire format and the machine
+// event.
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 
@@ -28,7 +29,7 @@ export const CronSeen = t.type(
 );
 export type CronSeen = t.TypeOf<typeof CronSeen>;
 
-/** The Job that was to be made has been already, or its name is somebody else's. */
+/** The Job was not created, because it has been created before or another object has its name. */
 export const CronUnmade = t.type({ type: t.literal('cronjob.unmade'), name: t.string }, 'CronUnmade');
 export type CronUnmade = t.TypeOf<typeof CronUnmade>;
 

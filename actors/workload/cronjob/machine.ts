@@ -1,4 +1,4 @@
-// The decisions of a CronJob: it creates a Job for each scheduled time, and deletes those beyond the history limits.
+// State machine of a CronJob. It creates a Job for each scheduled time, and deletes Jobs beyond the history limits.
 import { assign, enqueueActions, setup } from 'xstate';
 import { derivedStates } from '../../kernel/registry/derived-states.ts';
 import { effect, kernelEffects, machineTypes } from '../../kernel/registry/machine-types.ts';

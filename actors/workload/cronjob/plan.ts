@@ -1,8 +1,8 @@
-// What a CronJob makes of the time and of its Jobs: which one is to be made, and which are to go. Pure.
+// Plans which Job a CronJob creates and which Jobs it deletes, from the current time and its existing Jobs. Pure.
 //
-// A Job is called by the minute that it is for, and that minute is stored here before the Job is asked for. So there is
-// one Job for a time, whoever holds the CronJob, and none for a time before that. Of several that were missed the last
-// one counts.
+// A Job is named after its scheduled minute, and that time is committed before the Job is requested. Each scheduled
+// time therefore gets one Job, whichever host owns the CronJob, and earlier times get none. If several times were
+// missed, only the latest one runs.
 
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { CronJob, CronJobSpec } from '../../../schemas/workload/cron-job.ts';
@@ -12,20 +12,20 @@ import type { CronSeen, RunSeen } from './events.ts';
 
 export interface CronContext {
   readonly object: CronJob;
-  /** The time of its schedule that the last Job was made for. */
+  /** The scheduled time of the most recent Job. */
   readonly madeFor?: number;
-  /** The Job that was asked for and that no view has shown yet. */
+  /** Name of the Job that was requested but that the view has not shown yet. */
   readonly making?: string;
   /** Set while the API refuses the Job for `madeFor`. */
   readonly refusal?: Refusal;
-  /** Uids, by name, of Jobs that are to go. */
+  /** UIDs, by name, of the Jobs to delete. */
   readonly ending: Readonly<Record<string, string>>;
-  /** Jobs that run. */
+  /** The running Jobs. */
   readonly active: readonly { readonly name: string; readonly uid: string }[];
   readonly succeededAt?: number;
-  /** When the clock last said that it is time. */
+  /** Time at which the schedule timer last fired. */
   readonly wokenAt: number;
-  /** Of the view, and of this object, when the Jobs were last seen. */
+  /** View revision and generation at the last reconcile. */
   readonly seenAt: number;
   readonly generation: number;
 }
@@ -40,7 +40,7 @@ export function planOf(before: CronContext, seen: CronSeen, at: number): CronCon
   const active = jobs.filter(({ end, leaving, manual }) => !end && !leaving && !manual);
   const asked = jobs.some(({ name }) => name === before.making) ? undefined : before.making;
   const isBusy = active.length > 0 || asked !== undefined;
-  // The clock of the host that was woken may be ahead of this one.
+  // The timer may have fired on a host whose clock is ahead of this one.
   const now = Math.max(at, wokenAt);
   const due = isBusy && spec!.concurrencyPolicy === 'Forbid' ? undefined : dueTime(before, now);
   const refusal = jobs.some(({ name }) => name === nameFor(madeFor ?? 0)) ? undefined : before.refusal;
@@ -68,7 +68,7 @@ export function planOf(before: CronContext, seen: CronSeen, at: number): CronCon
   };
 }
 
-/** A refused Job is retried after the back-off or a change of the spec, but not past its starting deadline. */
+/** A refused Job is retried after the backoff or a spec change, but not past its starting deadline. */
 function isRetryDue(
   { object, madeFor = 0, generation }: CronContext,
   refusal: Refusal,
@@ -80,7 +80,7 @@ function isRetryDue(
   return at >= retryAt(refusal) || seen.generation !== generation;
 }
 
-/** The last time that has come and that no Job was made for. */
+/** Returns the latest scheduled time that has passed and has no Job yet. */
 function dueTime(context: CronContext, at: number): number | undefined {
   const { spec } = context.object;
   const { suspend, startingDeadlineSeconds } = spec!;
@@ -94,13 +94,13 @@ function originOf({ object, madeFor = 0 }: CronContext): number {
   return Math.max(madeFor, Date.parse(object.metadata.creationTimestamp ?? '') || 0);
 }
 
-/** When it is to look at the clock again; undefined: not for now. */
+/** Returns the next scheduled time, or undefined if there is none or the CronJob is suspended. */
 export function dueAt(context: CronContext, at: number): number | undefined {
   const { spec } = context.object;
   return spec!.suspend ? undefined : nextTime(spec!, at, originOf(context));
 }
 
-/** The oldest of those that have ended, beyond those that are kept. */
+/** Returns the finished Jobs that exceed the history limits. The newest ones are kept. */
 function surplusOf(jobs: readonly RunSeen[], spec: CronJobSpec): RunSeen[] {
   const { successfulJobsHistoryLimit = 3, failedJobsHistoryLimit = 1 } = spec;
   const beyond = (end: RunSeen['end'], kept: number) => {
@@ -111,7 +111,7 @@ function surplusOf(jobs: readonly RunSeen[], spec: CronJobSpec): RunSeen[] {
   return [...beyond('Complete', successfulJobsHistoryLimit), ...beyond('Failed', failedJobsHistoryLimit)];
 }
 
-/** True when this is about the very CronJob as it is now, and something follows from it. */
+/** True when the observation is current for this CronJob's UID and generation, and changes its context. */
 export function isNews(context: CronContext, seen: CronSeen, at: number): boolean {
   const { uid, generation } = context.object.metadata;
   if (seen.uid !== uid || seen.generation !== generation || seen.revision < context.seenAt) return false;

@@ -1,4 +1,4 @@
-// The actor of a DaemonSet: its plan, effects and status tied together for the kernel.
+// Defines the DaemonSet kind from its plan, effects and status.
 
 import { type DaemonSet as Daemons, daemonSetKind } from '../../../schemas/workload/daemon-set.ts';
 import type { State } from '../../kernel/activation/step.ts';
@@ -13,7 +13,7 @@ import { strategy } from './plan.ts';
 import { podOn } from './pod.ts';
 import { daemonStatus } from './status.ts';
 
-/** `pods`: the node of each, by its name. */
+/** `pods` maps each pod's name to its node. */
 const make: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, string>> }, scope) => {
   const bodyOf = (name: string) => podOn(scope.object as Daemons, name, pods[name]!);
   const unmade = await makePods(Object.keys(pods), bodyOf, scope);

@@ -1,4 +1,4 @@
-// Gives the machine of a DaemonSet its pods, and which nodes should run one.
+// Observes a DaemonSet's pods, and the nodes that should run one, for its machine.
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { type DaemonSet, daemonSetKind } from '../../../schemas/workload/daemon-set.ts';
 import type { ObserveScope } from '../../kernel/dispatch/observation.ts';
@@ -10,7 +10,7 @@ import type { UpkeepContext } from '../revisioned-set/plan.ts';
 import { strategy } from './plan.ts';
 import { fitOf, wantedBy } from './pod.ts';
 
-/** Changes of nodes that matter to scheduling. */
+/** Node changes that affect scheduling. */
 export const nodeChanges: SourceWatch = {
   source: ({ view }, notify) =>
     nodeTableOf(view).onStir(({ help }) => {

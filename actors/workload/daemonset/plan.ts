@@ -1,8 +1,8 @@
-// What a DaemonSet makes of its pods and of the nodes as they are: where one is to be made, who is to end, and what it
-// says of itself. Pure.
+// Plans a DaemonSet from its pods and the nodes: where to create pods, which pods to delete, and its status counts.
+// Pure.
 //
-// A node gets its pod only when nothing of the one before is left there, but for a new pod beside the old one while
-// `maxSurge` allows it. Who is not available serves nobody, so a former template is replaced there first and freely.
+// A node gets a new pod only after its previous pod is gone, unless `maxSurge` allows both to run together. Outdated
+// pods that are unavailable serve no traffic, so they are replaced first and without limit.
 
 import { shareOf } from '../../../schemas/share.ts';
 import type { DaemonSet, DaemonSetSpec } from '../../../schemas/workload/daemon-set.ts';
@@ -12,7 +12,7 @@ import { templateHash } from '../revisioned-set/hash.ts';
 import type { Strategy } from '../revisioned-set/machine.ts';
 import { Look, NOTHING_YET, type Plan, type UpkeepContext } from '../revisioned-set/plan.ts';
 
-/** How many nodes … */
+/** Node counts for the DaemonSet's status. */
 export interface Tally {
   readonly desired: number;
   readonly current: number;
@@ -22,7 +22,7 @@ export interface Tally {
   readonly updated: number;
 }
 
-/** What is asked for is a pod on this node. */
+/** Each pending creation stores the name of its node. */
 export interface DaemonContext extends UpkeepContext<string> {
   readonly object: DaemonSet;
   readonly tally: Tally;
@@ -34,9 +34,9 @@ export const FIRST_CONTEXT = { ...NOTHING_YET, tally: NO_NODES };
 interface Post {
   readonly node: string;
   readonly fit: Fit;
-  /** All that are there or were asked for, those on their way out included. */
+  /** Number of pods that exist or were requested on the node, including terminating ones. */
   readonly count: number;
-  /** Those that stay, the oldest first: of a former template, and of the newest. */
+  /** The remaining pods, oldest first: those with an outdated template, and those with the current one. */
   readonly old: readonly PodSeen[];
   readonly fresh: readonly PodSeen[];
 }
@@ -103,7 +103,7 @@ function postsOf({ nodes = {}, pods }: PodsSeen, template: string, look: Look<st
   });
 }
 
-/** Who is there in vain: where none is to be, or beside another that is enough. */
+/** Returns the excess pods on a node: all of them if the node must not run one, or else the duplicates. */
 function surplusOn({ fit, old, fresh }: Post, { surge }: Bounds, look: Look<string>): readonly PodSeen[] {
   if (fit === 'bars') return [...old, ...fresh];
   const doubles = [...old.slice(1), ...fresh.slice(1)];
@@ -113,7 +113,7 @@ function surplusOn({ fit, old, fresh }: Post, { surge }: Bounds, look: Look<stri
   return surge > 0 ? doubles : [...doubles, next];
 }
 
-/** Has pods of a former template make way: those that serve as far as others do meanwhile. */
+/** Deletes outdated pods. Available ones are deleted only as far as `maxUnavailable` allows. */
 function renew(posts: readonly Post[], { unavailable }: Bounds, look: Look<string>): void {
   const isServed = ({ old, fresh }: Post) => [...old, ...fresh].some((pod) => look.isUp(pod));
   let spare = unavailable - posts.filter((post) => isWanted(post) && !isServed(post)).length;
@@ -127,14 +127,14 @@ function renew(posts: readonly Post[], { unavailable }: Bounds, look: Look<strin
   }
 }
 
-/** Where a new pod may stand beside an old one that serves. */
+/** Returns the nodes on which `maxSurge` allows a new pod next to an available old one. */
 function besideOld(posts: readonly Post[], { surge }: Bounds, look: Look<string>): readonly Post[] {
   const doubled = posts.filter(({ count }) => count > 1).length;
   const isAlone = ({ count, old }: Post) => count === 1 && old.some((pod) => look.isUp(pod));
   return posts.filter((post) => isWanted(post) && isAlone(post)).slice(0, Math.max(0, surge - doubled));
 }
 
-/** Of two on a node the older one counts, as in Kubernetes. */
+/** If a node has two pods, the older one counts, as in Kubernetes. */
 function tallyOf(posts: readonly Post[], look: Look<string>): Tally {
   const wanted = posts.filter(isWanted);
   const first = wanted.flatMap(({ old, fresh }) => old[0] ?? fresh[0] ?? []);

@@ -1,4 +1,4 @@
-// The pod that a DaemonSet has on a node, and which nodes are to have one: Kubernetes' rules. Pure.
+// Builds a DaemonSet's pod for a node, and decides which nodes should run one, by Kubernetes' rules. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { Toleration } from '../../../schemas/pod/affinity.ts';
 import type { PodSpec } from '../../../schemas/pod/pod-spec.ts';
@@ -15,7 +15,7 @@ const borne = (key: string, effect: 'NoSchedule' | 'NoExecute'): Toleration => {
   return { key: `node.kubernetes.io/${key}`, operator: 'Exists', effect };
 };
 
-/** What keeps others away from a node, or drives them off, is no reason for what belongs to the node. */
+/** Default tolerations, so that node conditions neither block nor evict daemon pods. */
 const BORNE: readonly Toleration[] = [
   borne('not-ready', 'NoExecute'),
   borne('unreachable', 'NoExecute'),
@@ -33,7 +33,7 @@ function tolerationsOf({ tolerations = [], hostNetwork }: PodSpec): Toleration[]
   return [...tolerations, ...all.filter(isNew)];
 }
 
-/** It asks for the one node, and is placed as all others are. */
+/** Builds the pod with a required affinity for its node. It is then scheduled like any other pod. */
 export function podOn(set: DaemonSet, name: string, node: string): KubeObject {
   const { template } = set.spec!;
   const { affinity = {} } = template.spec;
@@ -45,7 +45,7 @@ export function podOn(set: DaemonSet, name: string, node: string): KubeObject {
   return { ...pod, spec: { ...pod.spec, affinity: { ...affinity, nodeAffinity }, tolerations } };
 }
 
-/** What of the set decides where its pods are to be. */
+/** Returns the scheduling constraints of the DaemonSet's pod template. */
 export function wantedBy({ metadata, spec }: DaemonSet): Wanted {
   const { spec: pod } = spec!.template;
   const { namespace } = metadata;
@@ -53,7 +53,7 @@ export function wantedBy({ metadata, spec }: DaemonSet): Wanted {
   return wantedOf({ apiVersion: 'v1', kind: 'Pod', metadata: { name: '', namespace }, spec: all });
 }
 
-/** A taint that nobody has to leave for bars new pods alone. */
+/** An untolerated NoSchedule taint blocks new pods but keeps existing ones. */
 export function fitOf(wanted: Wanted, node: Candidate): Fit {
   const { nodeName = node.name, tolerations } = wanted;
   if (nodeName !== node.name || !isAskedFor(wanted, node)) return 'bars';

@@ -1,4 +1,4 @@
-// What users see of a DaemonSet. Pure.
+// Builds the Kubernetes status of a DaemonSet. Pure.
 import type { DaemonSetStatus } from '../../../schemas/workload/daemon-set.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import type { DaemonContext } from './plan.ts';
@@ -16,7 +16,7 @@ export function daemonStatus({ context }: State<DaemonContext>): DaemonSetStatus
     desiredNumberScheduled: tally.desired,
     numberMisscheduled: tally.misscheduled,
     numberReady: tally.ready,
-    // As in Kubernetes these are left out when they are none.
+    // As in Kubernetes, these fields are omitted when they are zero.
     ...Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0)),
   };
 }

@@ -1,4 +1,4 @@
-// The actor of a Deployment: its machine, events, effects and status tied together for the kernel.
+// Defines the Deployment kind from its machine, events, effects and status.
 
 import { deploymentKind } from '../../../schemas/workload/deployment.ts';
 import { replicaSetKind } from '../../../schemas/workload/replica-set.ts';

@@ -1,5 +1,5 @@
-// What a Deployment says of itself in conditions, with Kubernetes' reasons: whether enough of its pods are available,
-// and whether its newest template makes progress. Pure.
+// Computes a Deployment's conditions with Kubernetes' reasons: whether enough pods are available, and whether its
+// rollout is progressing. Pure.
 import { findCondition } from '../../../schemas/conditions.ts';
 import type { DeploymentSpec } from '../../../schemas/workload/deployment.ts';
 import { boundsOf } from './sizes.ts';
@@ -9,20 +9,20 @@ export interface Condition {
   readonly status: 'True' | 'False' | 'Unknown';
   readonly reason: string;
   readonly message: string;
-  /** Epoch milliseconds of the last change of the status, and of the last news of any kind. */
+  /** `lastTransitionTime` and `lastUpdateTime`, in epoch milliseconds. */
   readonly changedAt: number;
   readonly updatedAt: number;
 }
 
-/** Pods of all ReplicaSets together. */
+/** Pod counts, summed over all ReplicaSets. */
 export interface Sums {
   readonly replicas: number;
-  /** Of the newest template. */
+  /** Pods with the current template. */
   readonly updated: number;
   readonly ready: number;
   readonly available: number;
   readonly terminating: number;
-  /** How many all sets are to have. */
+  /** The desired replicas of all ReplicaSets. */
   readonly wanted: number;
 }
 
@@ -30,15 +30,15 @@ export const NO_SUMS: Sums = { replicas: 0, updated: 0, ready: 0, available: 0, 
 
 export interface Course {
   readonly spec: DeploymentSpec;
-  /** Name of the ReplicaSet of the newest template; undefined: it is not there yet. */
+  /** Name of the ReplicaSet with the current template. Undefined until it exists. */
   readonly set: string | undefined;
-  /** It was not there a moment ago. */
+  /** True when that ReplicaSet has just been created. */
   readonly isMade: boolean;
   readonly was: Sums;
   readonly is: Sums;
-  /** Why a set cannot make its pods. */
+  /** Why a ReplicaSet cannot create its pods. */
   readonly failure: string | undefined;
-  /** Why the ReplicaSet of the newest template cannot be created. */
+  /** Why the ReplicaSet for the current template cannot be created. */
   readonly refusal?: string;
   readonly at: number;
 }
@@ -47,7 +47,7 @@ export const CREATE_ERROR = 'ReplicaSetCreateError';
 const AVAILABLE = 'NewReplicaSetAvailable';
 export const OVERDUE = 'ProgressDeadlineExceeded';
 const PAUSED = 'DeploymentPaused';
-/** A deadline that means none. */
+/** The value of `progressDeadlineSeconds` that disables the deadline. */
 const NEVER_SECONDS = 2 ** 31 - 1;
 
 export function conditionsAfter(before: readonly Condition[], course: Course): Condition[] {
@@ -67,7 +67,7 @@ export function conditionsAfter(before: readonly Condition[], course: Course): C
   return all.filter((condition) => condition !== undefined && condition !== false);
 }
 
-/** When it is to be said that there was no progress for too long; undefined: it is done, paused, or has been said. */
+/** Returns the progress deadline, or undefined if the rollout is complete, paused or already reported as failed. */
 export function overdueAt(conditions: readonly Condition[], spec: DeploymentSpec): number | undefined {
   const condition = findCondition(conditions, 'Progressing');
   if (!condition || spec.paused || [AVAILABLE, OVERDUE, PAUSED, CREATE_ERROR].includes(condition.reason))
@@ -111,7 +111,7 @@ function progress(former: Condition | undefined, course: Course): Condition | un
     is.replicas - is.updated < was.replicas - was.updated ||
     is.ready > was.ready ||
     is.available > was.available;
-  // After one that was done another one begins.
+  // After a completed rollout or a create error, progress starts again.
   if (!former || isMoving || [AVAILABLE, CREATE_ERROR].includes(former.reason)) {
     return say('True', 'ReplicaSetUpdated', `ReplicaSet "${set}" is progressing.`, true);
   }
@@ -119,7 +119,10 @@ function progress(former: Condition | undefined, course: Course): Condition | un
   return say('False', OVERDUE, `ReplicaSet "${set}" has timed out progressing.`);
 }
 
-/** The same again is no news, unless it is said to be. */
+/**
+ * Merges a condition with its previous value. An unchanged status and reason keep their times, unless `isUpdate` is
+ * set.
+ */
 function said(
   former: Condition | undefined,
   news: Omit<Condition, 'changedAt' | 'updatedAt'>,

@@ -1,5 +1,5 @@
-// What a Deployment does in the world: it has ReplicaSets made, tells them their sizes, and ends old ones. Each may be
-// repeated without harm; none decides anything.
+// Effects of the Deployment actor: creates, scales and deletes ReplicaSets. All are idempotent, and the machine makes
+// the decisions.
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode } from '../../../schemas/errors.ts';
@@ -15,7 +15,7 @@ import { CREATE_ERROR } from './conditions.ts';
 import type { DeploymentContext, Order } from './plan.ts';
 import { setFor, sizeNotes, textOf } from './template.ts';
 
-/** Asked again later, or shown otherwise by the next view. */
+/** Errors that a retry or the next reconcile resolves. */
 const PASSING = ['TIMEOUT', 'UNAVAILABLE', 'UNSURE', 'STALE_FENCE', 'NOT_FOUND', 'CONFLICT'] as const;
 
 const setId = ({ self }: EffectScope<Deployment>, name: string) => ({
@@ -42,7 +42,7 @@ const make: PerformEffect<Deployment> = async ({ making }: Pick<DeploymentContex
   return { type: 'deployment.refused', name, message };
 };
 
-/** The view may not show yet what an earlier attempt has made. */
+/** Checks in the store whether an earlier attempt created this ReplicaSet, since the view may not show it yet. */
 async function isMade(scope: EffectScope<Deployment>, name: string, template: PodTemplate): Promise<boolean> {
   const key = keyOf(setId(scope, name));
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);

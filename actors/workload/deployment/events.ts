@@ -1,4 +1,5 @@
-// What a Deployment hears, beside the kernel's own events. Wire codec and machine event in one.
+// Events of the Deployment actor, in addition to the kernel's. Each codec defines both the wire format and the machine
+// event.
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 
@@ -42,7 +43,7 @@ export const DeploymentSeen = t.type(
 );
 export type DeploymentSeen = t.TypeOf<typeof DeploymentSeen>;
 
-/** The name of the ReplicaSet that was to be made is somebody else's. */
+/** Another object already has the name of the ReplicaSet to create. */
 export const DeploymentCollided = t.type(
   { type: t.literal('deployment.collided'), name: t.string },
   'DeploymentCollided',

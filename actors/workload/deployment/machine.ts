@@ -1,5 +1,5 @@
-// The decisions of a Deployment: it creates the ReplicaSet of the newest template, scales each ReplicaSet, and deletes
-// those beyond the revision history limit.
+// State machine of a Deployment. It creates the ReplicaSet for the current template, scales each ReplicaSet, and
+// deletes those beyond the revision history limit.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { findCondition } from '../../../schemas/conditions.ts';

@@ -39,7 +39,7 @@ function setsSeen(
   const { metadata, spec } = object;
   const { uid = '', generation = 1 } = metadata;
   const template = textOf(spec!.template);
-  // The next ReplicaSet of this template needs the name of the one that is terminating.
+  // Wait, since the next ReplicaSet for this template needs the name of the one that is terminating.
   if (all.some((set) => set.isLeaving && set.template === template)) return undefined;
   const notes = Object.entries(notesOf(object));
   const mine = all.filter(({ isLeaving }) => !isLeaving);
@@ -47,7 +47,7 @@ function setsSeen(
     (left, right) =>
       left.seen.createdAt - right.seen.createdAt || (left.seen.name < right.seen.name ? -1 : 1),
   );
-  // Of several with this template the one last rolled out counts, and then the oldest.
+  // If several ReplicaSets have this template, the one with the highest revision is current, then the oldest.
   const [fresh] = mine
     .filter((set) => set.template === template)
     .sort((left, right) => right.seen.revision - left.seen.revision);

@@ -1,9 +1,9 @@
-// What a Deployment makes of its ReplicaSets as they are: which one is to be made, which are to have how many pods,
-// which are to go, and what it says of itself. Pure.
+// Plans a Deployment from its ReplicaSets: which one to create, how to scale each, which to delete, and its conditions.
+// Pure.
 //
-// Each set is given its size by a numbered order, stored here before it is sent. Until a set shows that it has obeyed
-// the last one, it may have as many pods as the largest of its orders allows, and keeps as few as the smallest does:
-// sizes.ts reckons with the worse of the two.
+// Each ReplicaSet is scaled by a numbered request, which is committed here before it is sent. Until the ReplicaSet
+// shows that it has applied the last request, it may have as many pods as the largest pending request and as few as the
+// smallest. sizes.ts assumes the worst case of both.
 
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { Deployment } from '../../../schemas/workload/deployment.ts';
@@ -19,44 +19,44 @@ export interface Order {
   readonly uid: string;
   readonly number: number;
   readonly replicas: number;
-  /** What it had to have before. */
+  /** The desired replicas before this request. */
   readonly from: number;
-  /** Of the set of the newest template. */
+  /** Set only for the ReplicaSet with the current template. */
   readonly revision?: number;
-  /** The largest and the smallest size of all orders that it may not have obeyed yet. */
+  /** The largest and smallest sizes among the requests that the ReplicaSet may not have applied yet. */
   readonly most: number;
   readonly least: number;
-  /** How many pods the Deployment was to have, and might have, when this was decided. */
+  /** The Deployment's desired and maximum replicas when the request was planned. */
   readonly desired: number;
   readonly allowed: number;
 }
 
 export interface DeploymentContext extends RolloutContext {
   readonly object: Deployment;
-  /** Of the newest order. */
+  /** Sequence number of the latest scale request. */
   readonly number: number;
-  /** Orders that no set has shown to have obeyed yet, by its name. */
+  /** By ReplicaSet name: scale requests that are not yet known to be applied. */
   readonly orders: Readonly<Record<string, Order>>;
-  /** The ReplicaSet that is to be made. */
+  /** The ReplicaSet to create. */
   readonly making?: { readonly hash: string; readonly revision: number };
   /** Set while the API refuses that ReplicaSet. */
   readonly refusal?: Refusal & { readonly message: string };
-  /** Uids, by name, of sets that are to go. */
+  /** UIDs, by name, of the ReplicaSets to delete. */
   readonly ending: Readonly<Record<string, string>>;
-  /** Names of sets that were somebody else's. */
+  /** Number of ReplicaSet name collisions. */
   readonly collisions: number;
-  /** Name of the set of the newest template. */
+  /** Name of the ReplicaSet with the current template. */
   readonly newest?: string;
   readonly sums: Sums;
   readonly conditions: readonly Condition[];
-  /** Of the view, and of this object, when the sets were last seen. */
+  /** View revision and generation at the last reconcile. */
   readonly seenAt: number;
   readonly generation: number;
 }
 
 export interface Plan {
   readonly context: DeploymentContext;
-  /** Orders that are new, by the name of their set. */
+  /** New scale requests, by ReplicaSet name. */
   readonly orders: Readonly<Record<string, Order>>;
 }
 
@@ -71,7 +71,7 @@ export function planOf(before: DeploymentContext, seen: DeploymentSeen, at: numb
   const { orders, number } = ordersFor(before, sets, revision);
   const isOrdered = ({ name }: SetSeen) => Object.hasOwn(orders, name);
   const sums = sumsOf(sets);
-  // A changed spec may be accepted, so it is tried at once.
+  // A changed spec may be accepted, so it is tried immediately.
   const refusal = fresh || seen.generation !== before.generation ? undefined : before.refusal;
   const course = {
     spec: spec!,
@@ -85,7 +85,7 @@ export function planOf(before: DeploymentContext, seen: DeploymentSeen, at: numb
   };
   const still = sets.filter((set) => !isObeyed(set, before.orders[set.name]) && !isOrdered(set));
   const mayMake = !spec!.paused && (spec!.strategy?.type !== 'Recreate' || sets.every(isEmpty));
-  // Names of its sets may have been somebody else's.
+  // The collision count is part of the hash, so that a taken name is not tried again.
   const attempt = before.collisions > 0 ? String(before.collisions) : '';
   const isBackingOff = refusal !== undefined && at < retryAt(refusal);
   const making = !fresh && mayMake && !isBackingOff && { hash: hashFor(spec!.template, attempt), revision };
@@ -115,7 +115,7 @@ function isObeyed({ uid, order }: Pick<SetSeen, 'uid' | 'order'>, ordered: Order
   return !ordered || ordered.uid !== uid || order >= ordered.number;
 }
 
-/** The size of a set as far as it is certain. */
+/** Returns conservative bounds for a ReplicaSet's size, given its pending scale request. */
 function sizedBy(set: SetSeen, ordered: Order | undefined): Partial<Sized> & Pick<Sized, 'wanted' | 'most'> {
   const { wanted, most } = set;
   const available = Math.min(set.available, wanted);
@@ -130,7 +130,7 @@ function sizedBy(set: SetSeen, ordered: Order | undefined): Partial<Sized> & Pic
   };
 }
 
-/** A set is told when its size is another one, or when it does not carry yet what it is to carry. */
+/** A ReplicaSet gets a request when its size must change, or when its annotations or settings are out of date. */
 function ordersFor(
   { object, orders: before, number }: DeploymentContext,
   sets: readonly (SetSeen & Sized)[],
@@ -176,7 +176,7 @@ function sumsOf(sets: readonly (SetSeen & Sized)[]): Sums {
   };
 }
 
-/** Old sets without pods, beyond those that are kept to go back to; none while the newest template is on its way. */
+/** Returns the empty old ReplicaSets beyond the revision history limit. Returns none while a rollout is in progress. */
 function surplusOf(
   sets: readonly (SetSeen & Sized)[],
   { object }: DeploymentContext,
@@ -191,7 +191,7 @@ function surplusOf(
   return Object.fromEntries(gone.map(({ name, uid }) => [name, uid]));
 }
 
-/** True when this is about the very Deployment as it is now, and something follows from it. */
+/** True when the observation is current for this Deployment's UID and generation, and changes its context. */
 export function isNews(context: DeploymentContext, seen: DeploymentSeen, at: number): boolean {
   const { uid, generation } = context.object.metadata;
   if (seen.uid !== uid || seen.generation !== generation || seen.revision < context.seenAt) return false;

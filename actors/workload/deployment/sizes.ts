@@ -1,25 +1,26 @@
-// How many pods each ReplicaSet of a Deployment may have next. Pure.
+// Computes the next size of each ReplicaSet of a Deployment. Pure.
 //
-// At every moment there are at most `replicas + maxSurge` pods, and at least `replicas - maxUnavailable` of them are
-// available, as far as that is up to the Deployment. So it never counts on what it has only asked for: a set that was
-// told to shrink still has its pods until its record shows that they leave, and none that was told to grow has more.
+// As far as the Deployment can control it, there are never more than `replicas + maxSurge` pods or fewer than `replicas
+// - maxUnavailable` available pods. It therefore never relies on a pending request: a ReplicaSet that was scaled down
+// keeps its pods until its record shows them terminating, and one that was scaled up gains none until its record shows
+// them.
 import { shareOf } from '../../../schemas/share.ts';
 import type { DeploymentSpec } from '../../../schemas/workload/deployment.ts';
 
-/** A ReplicaSet as far as its size goes. */
+/** The fields of a ReplicaSet that sizing needs. */
 export interface Sized {
   readonly name: string;
-  /** Of the newest template. */
+  /** True when it has the current template. */
   readonly isNew: boolean;
   readonly createdAt: number;
-  /** The size that it was told last. */
+  /** The most recently requested size. */
   readonly wanted: number;
-  /** Pods that it may have until it is told another one. */
+  /** The most pods that it can have until the next request. */
   readonly most: number;
-  /** Pods that are available and stay, whatever it was told. */
+  /** Available pods that remain, whichever pending request is applied. */
   readonly available: number;
   readonly terminating: number;
-  /** The numbers of the whole Deployment when its size was said. */
+  /** The Deployment's desired and maximum replicas when this size was requested. */
   readonly desired?: number;
   readonly allowed?: number;
 }
@@ -38,7 +39,7 @@ export function boundsOf({ replicas = 1, strategy = {} }: Spec): Bounds {
   const { maxSurge = '25%', maxUnavailable = '25%' } = strategy.rollingUpdate ?? {};
   const surge = shareOf(maxSurge, replicas, 'up');
   const unavailable = Math.min(shareOf(maxUnavailable, replicas, 'down'), replicas);
-  // Rounded, both may come to nothing, and nothing would ever move.
+  // Rounding can make both zero, which would block the rollout.
   return {
     replicas,
     surge,
@@ -70,7 +71,7 @@ export function sizesOf(sets: readonly Sized[], spec: Spec): Sizes {
   return sizes;
 }
 
-/** As many as the Deployment is to have, as far as there is room beside the others. */
+/** Scales a ReplicaSet up to the desired replicas, as far as `maxSurge` allows. */
 function grown({ wanted }: Sized, sets: readonly Sized[], { replicas, surge }: Bounds): number {
   const room = Math.max(0, replicas + surge - sum(sets, ({ most }) => most));
   return Math.min(replicas, wanted + room);
@@ -85,14 +86,14 @@ function roll(sizes: Sizes, sets: readonly Sized[], fresh: Sized, bounds: Bounds
     sizes.set(set.name, sizes.get(set.name)! - cut);
     return cut;
   };
-  // Those that are not available go first: else old pods that never will be would hold up the new ones.
+  // Remove unavailable pods first. Otherwise old pods that never become available would block the rollout.
   let spare = sum(sets, ({ wanted }) => wanted) - least - (fresh.wanted - fresh.available);
   for (const set of old) spare -= shrink(set, Math.min(spare, set.wanted - set.available));
   let free = sum(sets, ({ available }) => available) - least;
   for (const set of old) free -= shrink(set, free);
 }
 
-/** The Deployment was scaled while it rolls: each set keeps its share of the whole, so that the risk stays the same. */
+/** Proportional scaling: when a Deployment is scaled during a rollout, each ReplicaSet keeps its share of the total. */
 function share(sizes: Sizes, sets: readonly Sized[], { replicas, surge, unavailable }: Bounds): void {
   const active = sets.filter(({ wanted }) => wanted > 0);
   const allowed = replicas > 0 ? replicas + surge : 0;
@@ -110,7 +111,8 @@ function share(sizes: Sizes, sets: readonly Sized[], { replicas, surge, unavaila
   }
   const [largest] = sorted;
   sizes.set(largest!.name, Math.max(0, sizes.get(largest!.name)! + left));
-  // Nobody who is needed leaves for the sake of a share: what is too much goes as the new pods come.
+  // Proportional scaling must not violate `maxUnavailable`. Excess pods are removed later, as new pods become
+  // available.
   let missing = replicas - unavailable - sum(active, (set) => Math.min(set.available, sizes.get(set.name)!));
   for (const { name, available } of sorted) {
     const back = Math.max(0, Math.min(missing, available - sizes.get(name)!));

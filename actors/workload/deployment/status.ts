@@ -1,4 +1,4 @@
-// What users see of a Deployment. Pure.
+// Builds the Kubernetes status of a Deployment. Pure.
 import { timestamp } from '../../../schemas/time.ts';
 import type { DeploymentStatus } from '../../../schemas/workload/deployment.ts';
 import type { State } from '../../kernel/activation/step.ts';
@@ -21,7 +21,7 @@ export function deploymentStatus({ context }: State<DeploymentContext>): Deploym
     lastUpdateTime: timestamp(updatedAt),
     lastTransitionTime: timestamp(changedAt),
   }));
-  // As in Kubernetes what is none is left out.
+  // As in Kubernetes, counts of zero are omitted.
   const some = Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0));
   return { ...some, ...(shown.length > 0 && { conditions: shown }) };
 }

@@ -1,5 +1,4 @@
-// From a Deployment to the ReplicaSets of its templates: what they are called, what they carry, and whether two
-// templates are the same. Pure.
+// Builds the ReplicaSet for a Deployment's pod template, with its name and annotations, and compares templates. Pure.
 
 import { hashOf } from '../../../messaging/identity.ts';
 import type { KubeObject } from '../../../schemas/object.ts';
@@ -10,10 +9,10 @@ import { type PodTemplate, podTemplate } from '../../../schemas/workload/pod-tem
 import { withoutZeroValues } from '../../../schemas/zero-values.ts';
 import { boundsOf } from './sizes.ts';
 
-/** Kubernetes' letters of generated names. */
+/** The alphabet that Kubernetes uses for generated names. */
 const LETTERS = 'bcdfghjklmnpqrstvwxz2456789';
 
-/** The text of a template, the same for those that mean the same. */
+/** Returns a canonical text for a template. Equivalent templates have the same text. */
 export function textOf(template: PodTemplate): string {
   return literalText(
     withoutZeroValues(template, { apiVersion: 'v1', kind: 'PodTemplateSpec', codec: podTemplate }),
@@ -34,18 +33,18 @@ function stableText(value: unknown): string {
   return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${stableText(field)}`).join()}}`;
 }
 
-/** `more`: what else tells it from others of the same template. */
+/** `salt` distinguishes hashes of the same template, for example after a name collision. */
 export function hashFor(template: PodTemplate, more = ''): string {
   const hash = hashOf(`${literalText(template)}${more}`);
   return [...String(hash)].map((digit) => LETTERS[digit.charCodeAt(0) % LETTERS.length]).join('');
 }
 
-/** What a set carries of the Deployment's numbers. */
+/** Returns the ReplicaSet annotations for the Deployment's desired and maximum replicas. */
 export function sizeNotes(desired: number, allowed: number): Record<string, string> {
   return { [DESIRED]: String(desired), [ALLOWED]: String(allowed) };
 }
 
-/** The ReplicaSet of the newest template, without pods: it is told how many it may have. */
+/** Builds the ReplicaSet for the current template, with zero replicas. Scale requests set its size later. */
 export function setFor(deployment: Deployment, hash: string, revision: number): KubeObject {
   const { metadata, spec } = deployment;
   const { selector, template, minReadySeconds } = spec!;

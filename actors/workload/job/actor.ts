@@ -1,4 +1,4 @@
-// The actor of a Job: its machine, events, effects and status tied together for the kernel.
+// Defines the Job kind from its machine, events, effects and status.
 
 import { podKind } from '../../../schemas/pod/kind.ts';
 import { jobKind } from '../../../schemas/workload/job.ts';

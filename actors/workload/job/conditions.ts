@@ -1,5 +1,5 @@
-// What a Job comes to, and what it says of that in conditions, with Kubernetes' reasons: first what it will be; then,
-// when all its pods have ended, that it is. Pure.
+// Computes a Job's outcome and conditions with Kubernetes' reasons. SuccessCriteriaMet or FailureTarget comes first,
+// and Complete or Failed follows when all pods have terminated. Pure.
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
 import type { Occurrence } from '../../kernel/registry/definition.ts';
 import type { Counts } from './count.ts';
@@ -9,7 +9,7 @@ export interface Condition {
   readonly status: 'True' | 'False';
   readonly reason: string;
   readonly message: string;
-  /** Epoch milliseconds of the last change. */
+  /** Time of the last transition, in epoch milliseconds. */
   readonly changedAt: number;
 }
 
@@ -35,7 +35,7 @@ const SUCCEEDED: Target = {
   message: 'Reached expected number of succeeded pods',
 };
 
-/** `restarts`: of containers in pods that are active, which fail there where they are restarted in place. */
+/** `restarts` counts container restarts in active pods. With `restartPolicy: OnFailure`, they count as failures. */
 export function targetOf(
   { backoffLimit = 6, completions, template }: JobSpec,
   { succeeded, failed }: Counts,
@@ -72,12 +72,12 @@ export function conditionsAfter(
     : [...all.values()];
 }
 
-/** The condition that says that it has come to its end. */
+/** Returns the Complete or Failed condition, if the Job has finished. */
 export function endOf(conditions: readonly Condition[]): Condition | undefined {
   return conditions.find(({ type }) => type === 'Complete' || type === 'Failed');
 }
 
-/** What is told of conditions that are new. */
+/** Returns the Events for conditions that have changed. */
 export function newsOf(before: readonly Condition[], after: readonly Condition[]): Occurrence[] {
   return after
     .filter((condition) => !before.includes(condition))

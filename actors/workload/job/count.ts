@@ -1,23 +1,23 @@
-// How the pods of a Job that have ended are counted, each once. Pure.
+// Counts each finished pod of a Job exactly once. Pure.
 import type { JobSpec } from '../../../schemas/workload/job-spec.ts';
 import type { Target } from './conditions.ts';
 import type { PodSeen } from './events.ts';
 import { countBelow, type Ranges, withIndex } from './indexes.ts';
 
-/** A pod that was asked for and is not counted yet. */
+/** A pod that was requested and has not been counted yet. */
 export interface Drawn {
-  /** Of an indexed Job: the completion that it is for. */
+  /** The completion index, in an Indexed Job. */
   readonly index?: number;
-  /** The Job itself had it end. */
+  /** True when the Job itself deleted the pod. */
   readonly isTold?: true;
 }
 
 export interface Counts {
-  /** By name, in the order in which they were drawn. */
+  /** By name, in the order in which they were requested. */
   readonly pods: Readonly<Record<string, Drawn>>;
   readonly succeeded: number;
   readonly failed: number;
-  /** Of an indexed Job: what is done. */
+  /** The completed indexes of an Indexed Job. */
   readonly completed: Ranges;
   /** Failures since the last success. */
   readonly failures: number;
@@ -25,13 +25,13 @@ export interface Counts {
 
 interface Counted {
   readonly counts: Counts;
-  /** Uids, by name, of those that nothing is to hold any more. */
+  /** UIDs, by name, of the pods whose tracking finalizer must be removed. */
   readonly releasing: Readonly<Record<string, string>>;
-  /** A failure that is the Job's, by its podFailurePolicy. */
+  /** Set when a failure matches a FailJob rule of the podFailurePolicy. */
   readonly verdict?: Target;
 }
 
-/** Of several that have ended since the last time, those that succeeded are taken to have been first. */
+/** If several pods finished since the last count, the successful ones are treated as having finished first. */
 export function countsAfter(
   before: Counts & { readonly target?: Target },
   seen: readonly PodSeen[],
@@ -44,7 +44,7 @@ export function countsAfter(
   const pods = Object.fromEntries(Object.entries(before.pods).filter(([name]) => !gone.has(name)));
   const isTold = ({ name }: PodSeen) => before.pods[name]!.isTold === true;
   const well = ended.filter((pod) => pod.state === 'succeeded' && !(isTold(pod) && pod.leaving));
-  // Who was told to end has neither succeeded by that nor failed, unless the Job has.
+  // A pod that the Job deleted counts as failed only if the Job is already finishing.
   const failed = ended.filter(
     (pod) => !well.includes(pod) && pod.action !== 'Ignore' && (!isTold(pod) || before.target !== undefined),
   );

@@ -1,5 +1,5 @@
-// What a Job does in the world: it asks for pods, has them end, and lets go of those that it has counted. Each may be
-// repeated without harm; none decides anything.
+// Effects of the Job actor: creates and deletes pods, and removes the tracking finalizer from counted pods. All are
+// idempotent, and the machine makes the decisions.
 
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
@@ -14,7 +14,7 @@ import { end, makePods, podId } from '../pods.ts';
 import type { Drawn } from './count.ts';
 import { podFrom } from './pod.ts';
 
-/** Tries to change a pod that others change at the same time. */
+/** Attempts to patch a pod that is being modified concurrently. */
 const TRIES = 5;
 
 const make: PerformEffect<Job> = async ({ pods }: { pods: Readonly<Record<string, Drawn>> }, scope) => {
@@ -37,7 +37,10 @@ const release: PerformEffect<Job> = async ({ pods }: { pods: Readonly<Record<str
   return undefined;
 };
 
-/** A list of finalizers is replaced as a whole: the newest is read. Errors: `CONFLICT` when it has changed since. */
+/**
+ * Reads the pod from the store first, since a patch replaces the whole list of finalizers. Errors: `CONFLICT` when the
+ * pod has changed since.
+ */
 async function letGo(name: string, uid: string, scope: EffectScope<Job>): Promise<void> {
   const key = keyOf(podId(scope, name));
   const bucket = await scope.world.store.bucket(bucketsOf(scope.cluster).objects);

@@ -1,4 +1,4 @@
-// What a Job hears, beside the kernel's own events. Wire codec and machine event in one.
+// Events of the Job actor, in addition to the kernel's. Each codec defines both the wire format and the machine event.
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
 
@@ -24,7 +24,7 @@ const PodSeen = t.intersection(
 );
 export type PodSeen = t.TypeOf<typeof PodSeen>;
 
-/** The pods of a Job that it has not done with, as the view shows them at `revision`. */
+/** The pods that a Job has not yet counted and released, as the view shows them at `revision`. */
 export const JobSeen = t.type(
   {
     type: t.literal('job.seen'),
@@ -37,7 +37,7 @@ export const JobSeen = t.type(
 );
 export type JobSeen = t.TypeOf<typeof JobSeen>;
 
-/** Pods that were to be made are not to be; `message` says why, where that is a fault. */
+/** These pods were not created. `message` gives the reason if that was an error. */
 export const JobUnmade = t.intersection(
   [t.type({ type: t.literal('job.unmade'), names: t.array(t.string) }), t.partial({ message: t.string })],
   'JobUnmade',

@@ -1,4 +1,4 @@
-// What the podFailurePolicy of a Job says to a pod that has failed: the first rule that fits counts. Pure.
+// Evaluates a Job's podFailurePolicy for a failed pod. The first matching rule applies. Pure.
 import type { Pod } from '../../../schemas/pod/kind.ts';
 import type { PodFailurePolicy } from '../../../schemas/workload/job-spec.ts';
 
@@ -22,7 +22,7 @@ export function failureOf({ status }: Pod): Failure {
   return { exits, conditions: conditions.map(({ type, status }) => ({ type, status })) };
 }
 
-/** `why`: in Kubernetes' words, for the condition of a Job that fails by it. */
+/** `why` is Kubernetes' message for the condition of a Job that fails because of the rule. */
 export function judged(
   { rules }: PodFailurePolicy,
   { exits, conditions }: Failure,

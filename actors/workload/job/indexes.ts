@@ -1,6 +1,6 @@
-// The completions of an indexed Job that are done, as ranges: `0-2,5` in its status. Pure.
+// The completed indexes of an Indexed Job, stored as ranges and shown as `0-2,5` in its status. Pure.
 
-/** First and last, in order, none next to another. */
+/** Inclusive ranges that are sorted and not adjacent. */
 export type Ranges = readonly (readonly [number, number])[];
 
 export function hasIndex(ranges: Ranges, index: number): boolean {
@@ -16,12 +16,12 @@ export function withIndex(ranges: Ranges, index: number): Ranges {
   return [...others, joined].sort(([left], [right]) => left - right);
 }
 
-/** Those below `end`: an indexed Job may become shorter. */
+/** Counts only the indexes below `end`, since an Indexed Job can be scaled down. */
 export function countBelow(ranges: Ranges, end: number): number {
   return ranges.reduce((sum, [first, last]) => sum + Math.max(0, Math.min(last + 1, end) - first), 0);
 }
 
-/** The first `count` below `end` that are neither done nor taken. */
+/** Returns the first `count` indexes below `end` that are neither completed nor in use. */
 export function freeIndexes(
   ranges: Ranges,
   taken: ReadonlySet<number | undefined>,
@@ -38,7 +38,7 @@ export function freeIndexes(
 }
 
 export function textOfIndexes(ranges: Ranges): string {
-  // As Kubernetes writes them: two next to each other are no range.
+  // As in Kubernetes, two consecutive indexes are written as a list, not as a range.
   const text = ([first, last]: readonly [number, number]) =>
     first === last ? `${first}` : `${first}${last === first + 1 ? ',' : '-'}${last}`;
   return ranges.map(text).join();

@@ -1,5 +1,4 @@
-// The decisions of a Job: it counts its finished pods, creates those that are missing and deletes those that are
-// too many.
+// State machine of a Job. It counts its finished pods, creates missing pods and deletes excess ones.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { type Job, labelsOfJob } from '../../../schemas/workload/job.ts';
@@ -130,7 +129,7 @@ function drawnOf({ pods }: JobContext, names: readonly string[]): Record<string,
   return Object.fromEntries(names.map((name) => [name, pods[name]!]));
 }
 
-/** When it is to hear of the clock; undefined: not for now. */
+/** Returns the deadline of each timer, or undefined for a timer that is not needed. */
 function deadlinesOf({ object, target, conditions, startedAt, heldUntil }: JobContext) {
   const { activeDeadlineSeconds, suspend, ttlSecondsAfterFinished } = object.spec!;
   const end = endOf(conditions);
@@ -143,7 +142,7 @@ function deadlinesOf({ object, target, conditions, startedAt, heldUntil }: JobCo
   };
 }
 
-/** The Job with the labels and the selector by which it knows its pods, as the API server of Kubernetes makes them. */
+/** Adds the generated labels and selector that identify the Job's pods, as kube-apiserver does. */
 function marked(job: Job): Job {
   const { metadata, spec } = job;
   const { template, selector, manualSelector } = spec!;

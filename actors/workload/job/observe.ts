@@ -17,7 +17,7 @@ interface KnownPod extends PodSeen {
 
 export const podSummary = summarize(knownPod);
 
-/** Leaves out the pods that the Job has counted and released. */
+/** Omits the pods that the Job has counted and released. */
 export function observePods({ context: { object, pods }, owned, view }: ObserveScope<JobContext>): JobSeen {
   const { metadata, spec } = object;
   const all = owned(podKind).map(podSummary);
@@ -36,7 +36,7 @@ function knownPod({ record }: ViewEntry<Pod>): KnownPod {
   const pod = record.object;
   const { name, uid = '', finalizers = [], deletionTimestamp } = pod.metadata;
   const { phase, conditions = [], containerStatuses = [], initContainerStatuses = [] } = pod.status ?? {};
-  // Of one that was ended by force nobody may have said how it ended.
+  // A force-deleted pod may never have reported a final phase.
   const isOver = phase === 'Failed' || stateOf(record).value === 'gone';
   const state = phase === 'Succeeded' ? 'succeeded' : isOver ? 'failed' : 'running';
   const restarts = [...initContainerStatuses, ...containerStatuses].map(

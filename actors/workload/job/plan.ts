@@ -1,14 +1,13 @@
-// What a Job makes of its pods as they are: how many have succeeded and failed, who is to be made, who is to end, and
-// what the Job comes to. Pure.
+// Plans a Job from its pods: how many succeeded and failed, which pods to create or delete, and the Job's outcome.
+// Pure.
 //
-// Each pod is counted once, whatever is lost, comes twice or dies on the way. Its name is drawn and stored here before
-// it is asked for, and struck out by the very commit that counts it. No name is drawn twice, so an old view cannot have
-// it counted again. Kubernetes' finalizer keeps the pod until then, so that none is deleted with its outcome untold;
-// then it goes. Kubernetes has no such list: it notes down the uids of pods whose finalizer is about to go
-// (`uncountedTerminatedPods`), which is not needed here.
+// Each pod is counted exactly once, despite lost or duplicated messages and host crashes. Its name is generated and
+// committed here before the pod is requested, and is removed by the same commit that counts it. Names are never reused,
+// so a stale view cannot cause a second count. The tracking finalizer keeps the pod until it is counted, so no pod is
+// deleted before its outcome is recorded. This list of names makes Kubernetes' `uncountedTerminatedPods` unnecessary.
 //
-// A name that the view does not show is asked for again. The pod's own actor knows what has become of it: it is made
-// once, and one that is gone is not made anew.
+// A pod that the view does not show is requested again. The Pod actor detects duplicate requests, so the pod is created
+// only once and is not recreated after its deletion.
 
 import { backOff } from '../../../schemas/back-off.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';
@@ -24,30 +23,30 @@ import { podNameOf } from './pod.ts';
 
 export interface JobContext extends Counts {
   readonly object: Job;
-  /** How many names were drawn so far. */
+  /** Number of pod names generated so far. */
   readonly drawn: number;
-  /** Names of pods that were asked for and that no view has shown yet. */
+  /** Names of pods that were requested but that the view has not shown yet. */
   readonly making: readonly string[];
-  /** Uids, by name, of pods that were told to end and are not on their way out yet. */
+  /** UIDs, by name, of pods whose deletion was requested but that are not terminating yet. */
   readonly ending: Readonly<Record<string, string>>;
-  /** Uids, by name, of pods that are counted and still held by their finalizer. */
+  /** UIDs, by name, of counted pods that still have the tracking finalizer. */
   readonly releasing: Readonly<Record<string, string>>;
-  /** Pods that are there. */
+  /** Counts of the existing pods. */
   readonly tally: { readonly active: number; readonly ready: number; readonly terminating: number };
-  /** Pods that could not be made, in a row. */
+  /** Consecutive refused pod creations. */
   readonly refusals: number;
-  /** Epoch milliseconds until which no pod is made, after failures. */
+  /** End of the backoff after failures, in epoch milliseconds. No pod is created before then. */
   readonly heldUntil?: number;
   readonly startedAt?: number;
-  /** What it comes to, as soon as all its pods have ended. */
+  /** The outcome that the Job will have once all of its pods have terminated. */
   readonly target?: Target;
   readonly conditions: readonly Condition[];
-  /** Of the view, and of this object, when the pods were last seen. */
+  /** View revision and generation at the last reconcile. */
   readonly seenAt: number;
   readonly generation: number;
 }
 
-/** After a pod has failed; doubled with each further one in a row, never over the second: Kubernetes' numbers. */
+/** Kubernetes' backoff after a pod failure. It doubles with each consecutive failure, up to the maximum. */
 const FIRST_DELAY_MS = 10_000;
 const MOST_DELAY_MS = 360_000;
 
@@ -68,7 +67,7 @@ export function planOf(before: JobContext, seen: JobSeen, at: number): JobContex
   const wanted = target || spec.suspend ? 0 : wantedBy(spec, counts.succeeded, active);
   const told = toldToEnd(staying, counts.pods, active - wanted, spec);
   const heldUntil = heldAfter(before, counts, at);
-  // Where a pod is made up for only when it has ended, one on its way out still has its place.
+  // With `podReplacementPolicy: Failed`, a terminating pod is not replaced until it has terminated.
   const placed = active + leaving.filter(isOpen).length;
   const refusals =
     before.making.length > 0 && making.length === 0 && heldUntil === undefined ? 0 : before.refusals;
@@ -105,7 +104,7 @@ function isSuspended(conditions: readonly Condition[]): boolean {
   return isConditionTrue(conditions, 'Suspended');
 }
 
-/** A pod that fails holds up the next ones, and one that succeeds lets them go on. */
+/** A failed pod delays the next creations, and a successful pod ends the delay. */
 function heldAfter(
   before: JobContext,
   { succeeded, failed, failures }: Counts,
@@ -116,13 +115,13 @@ function heldAfter(
   return isOver ? undefined : before.heldUntil;
 }
 
-/** Without a number of completions the first success speaks for all: who runs then is waited for. */
+/** Without `completions`, one success is enough: no new pods are created, and the running ones finish. */
 function wantedBy({ completions, parallelism = 1 }: JobSpec, succeeded: number, active: number): number {
   if (completions === undefined) return succeeded > 0 ? active : parallelism;
   return Math.max(0, Math.min(parallelism, completions - succeeded));
 }
 
-/** Who is missed least goes first: beyond the last index, not ready, made last. One that was told is not told anew. */
+/** Selects the pods to delete, in this order: already selected, beyond the last index, unready, newest. */
 function toldToEnd(
   staying: readonly PodSeen[],
   pods: Readonly<Record<string, Drawn>>,
@@ -158,7 +157,7 @@ function draw(
   return Object.fromEntries(free.map((index, at) => [podNameOf(metadata, drawn + at, index), { index }]));
 }
 
-/** True when this is about the very Job as it is now, and something follows from it. */
+/** True when the observation is current for this Job's UID and generation, and changes its context. */
 export function isNews(context: JobContext, seen: JobSeen, at: number): boolean {
   const { uid, generation } = context.object.metadata;
   if (seen.uid !== uid || seen.generation !== generation || seen.revision < context.seenAt) return false;

@@ -1,4 +1,4 @@
-// The pods of a Job: what they are called, and what they are told of the completion that they are for. Pure.
+// Builds the pods of a Job, with their names and completion indexes. Pure.
 import { hashOf } from '../../../messaging/identity.ts';
 import type { KubeObject, ObjectMeta } from '../../../schemas/object.ts';
 import { controlledBy } from '../../../schemas/owner.ts';
@@ -6,14 +6,14 @@ import type { Container } from '../../../schemas/pod/container.ts';
 import type { Job } from '../../../schemas/workload/job.ts';
 import { JOB_INDEX, JOB_TRACKING } from '../../../schemas/workload/notes.ts';
 
-/** What is put before the letters of a generated name at most; the index is never cut off. */
+/** Maximum length of a name before its generated suffix. The index is never truncated. */
 const MAX_PREFIX = 58;
 const LETTERS = 5;
 const ENDS = 36 ** LETTERS;
-/** Has no factor in common with them, so each of them comes before one comes again. */
+/** Coprime with the number of suffixes, so every suffix is used before any repeats. */
 const STEP = 23_456_789;
 
-/** The name that is drawn as the `number`th: a Job has no other like it. */
+/** Returns the name of the Job's pod with this sequence number. It is unique within the Job. */
 export function podNameOf({ name, uid = '' }: ObjectMeta, number: number, index?: number): string {
   const end = (hashOf(uid) + number * STEP) % ENDS;
   return prefixOf(name, index) + end.toString(36).padStart(LETTERS, '0');

@@ -1,4 +1,4 @@
-// What users see of a Job. Pure.
+// Builds the Kubernetes status of a Job. Pure.
 import { timestamp } from '../../../schemas/time.ts';
 import type { JobStatus } from '../../../schemas/workload/job.ts';
 import type { State } from '../../kernel/activation/step.ts';
@@ -14,7 +14,7 @@ export function jobStatus({ context }: State<JobContext>): JobStatus {
     const time = timestamp(changedAt);
     return { ...condition, lastProbeTime: time, lastTransitionTime: time };
   });
-  // As in Kubernetes what is none is left out, but for these two.
+  // As in Kubernetes, counts of zero are omitted, except for `ready` and `terminating`.
   const counts = Object.entries({ active: tally.active, succeeded, failed }).filter(([, count]) => count > 0);
   return {
     ...Object.fromEntries(counts),

@@ -1,4 +1,5 @@
-// What a ReplicaSet hears, beside the kernel's own events. Wire codec and machine event in one.
+// Events of the ReplicaSet actor, in addition to the kernel's. Each codec defines both the wire format and the machine
+// event.
 
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
@@ -33,7 +34,7 @@ export const SetCounted = t.intersection(
 );
 export type SetCounted = t.TypeOf<typeof SetCounted>;
 
-/** Pods that were to be made are not to be; `message` says why, where that is a fault. */
+/** These pods were not created. `message` gives the reason if that was an error. */
 export const SetUnmade = t.intersection(
   [
     t.type({ type: t.literal('replicaset.unmade'), names: t.array(t.string) }),
@@ -43,7 +44,7 @@ export const SetUnmade = t.intersection(
 );
 export type SetUnmade = t.TypeOf<typeof SetUnmade>;
 
-/** Its Deployment says how many pods it may have. Orders are numbered: one that comes late is not obeyed. */
+/** A scale request from the Deployment. Requests are numbered, so that a late one is ignored. */
 export const SetOrdered = t.intersection(
   [
     t.type({

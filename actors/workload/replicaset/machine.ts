@@ -1,4 +1,4 @@
-// The decisions of a ReplicaSet: it creates the pods that are missing and deletes those that are too many.
+// State machine of a ReplicaSet. It creates missing pods and deletes excess ones.
 
 import { assign, enqueueActions, setup } from 'xstate';
 import { derivedStates } from '../../kernel/registry/derived-states.ts';

@@ -17,7 +17,7 @@ import type { SetContext } from './plan.ts';
 import { type KnownPod, ranked } from './ranking.ts';
 
 const COST = 'controller.kubernetes.io/pod-deletion-cost';
-/** Pods that failed earlier than this are forgiven. */
+/** Failed pods older than this do not count toward the backoff. */
 const FAILED_OF_LATE_MS = 3_600_000;
 
 export const podSummary = summarize(knownPod);
@@ -28,7 +28,9 @@ export function observePods(scope: ObserveScope<SetContext>): SetCounted | Depen
   return adoption.observe(scope, owned) ?? count(scope, owned.map(podSummary));
 }
 
-/** The active pods of all ReplicaSets with the same controller; undefined when this one has no controller. */
+/**
+ * Returns the active pods of all ReplicaSets with the same controller, or undefined when this one has no controller.
+ */
 function familyOf({ context: { object }, view }: ObserveScope<SetContext>): KnownPod[] | undefined {
   const uid = controllerOf(object)?.uid;
   if (uid === undefined) return undefined;
@@ -47,7 +49,7 @@ function count(scope: ObserveScope<SetContext>, mine: readonly KnownPod[]): SetC
   const isAvailable = (pod: KnownPod) => pod.isReady && waits(pod) === 0;
   const { replicas = 1 } = spec!;
   const staying = mine.filter(({ isLeaving }) => !isLeaving);
-  // To rank a thousand takes longer than all the rest.
+  // Rank only when scaling down, since ranking a thousand pods takes longer than the rest of the reconcile.
   const members = staying.length > replicas ? ranked(staying, familyOf(scope), isAvailable) : staying;
   const failingMs = members.length < replicas ? heldUpMs(mine, replicas, now) : 0;
   for (const ms of [failingMs, ...members.map(waits)]) if (ms > 0) scope.requeueIn(ms);
@@ -70,8 +72,8 @@ function count(scope: ObserveScope<SetContext>, mine: readonly KnownPod[]): SetC
 }
 
 /**
- * How long it is until another pod is made where they fail one after the other, as when a node may not run them: each
- * would only leave one more that has failed. As many as there are to be are replaced at once.
+ * Returns the delay before the next pod is created when pods keep failing, for example because a node rejects them.
+ * Without it, failed pods would pile up. Up to `replicas` failed pods are replaced immediately.
  */
 function heldUpMs(pods: readonly KnownPod[], wanted: number, now: number): number {
   const failed = pods.filter(({ hasFailed, createdAt }) => hasFailed && now - createdAt < FAILED_OF_LATE_MS);

@@ -1,4 +1,5 @@
-// How a ReplicaSet obeys its Deployment: it takes the size it is told, once, and nothing that comes late. Pure.
+// Applies a Deployment's scale requests to a ReplicaSet. Each request is applied once, and late requests are ignored.
+// Pure.
 
 import { controllerOf } from '../../../schemas/owner.ts';
 import { sameJson } from '../../../schemas/same-json.ts';
@@ -6,7 +7,7 @@ import { REVISION, REVISION_HISTORY } from '../../../schemas/workload/notes.ts';
 import type { SetOrdered } from './events.ts';
 import type { SetContext } from './plan.ts';
 
-/** True when it is from who controls the set, and newer than what it has heard from there. */
+/** True when the request comes from the ReplicaSet's controller and is newer than the last one applied. */
 export function isOrder({ object, order }: SetContext, { uid, by, number }: SetOrdered): boolean {
   const known = order?.by === by ? order.number : 0;
   return uid === object.metadata.uid && by === controllerOf(object)?.uid && number > known;

@@ -1,9 +1,9 @@
-// What a ReplicaSet makes of a count of its pods: who is to be made, who is to end, and what it says of itself. Pure.
+// Plans a ReplicaSet from a count of its pods: which pods to create or delete, and its status counts. Pure.
 //
-// There are never more pods than were asked for, whatever is lost, comes twice or dies on the way. The name of each pod
-// is drawn and stored before the pod is asked for, and it is asked for by a request with an identity of its own, which
-// is carried out once, whoever repeats it. A name that was drawn counts as a pod until a count shows what has become
-// of it; and a pod that was told to end counts until it is on its way out.
+// There are never more pods than desired, despite lost or duplicated messages and host crashes. Each pod's name is
+// generated and committed before the pod is requested. The create request has its own ID, so it is applied only once,
+// whichever host repeats it. A generated name counts as a pod until a count shows the outcome, and a pod whose deletion
+// was requested counts until it is terminating.
 
 import { sameJson } from '../../../schemas/same-json.ts';
 import type { ReplicaSet } from '../../../schemas/workload/replica-set.ts';
@@ -14,31 +14,31 @@ import type { Member, SetCounted } from './events.ts';
 export interface Tally {
   readonly revision: number;
   readonly generation: number;
-  /** Pods that have not ended and are not on their way out; of them, and of those that stay, so many are … */
+  /** Pods that are neither finished nor terminating. The next three fields count subsets of them. */
   readonly replicas: number;
   readonly labelled: number;
   readonly ready: number;
   readonly available: number;
-  /** Pods that are on their way out. */
+  /** Pods that are terminating. */
   readonly terminating: number;
 }
 
 export interface SetContext {
   readonly object: ReplicaSet;
-  /** How many names were drawn so far. */
+  /** Number of pod names generated so far. */
   readonly drawn: number;
-  /** Names of pods that were asked for and that no count has shown yet. */
+  /** Names of pods that were requested but that no count has shown yet. */
   readonly making: readonly string[];
-  /** Uids, by name, of pods that were told to end and are not on their way out yet. */
+  /** UIDs, by name, of pods whose deletion was requested but that are not terminating yet. */
   readonly ending: Readonly<Record<string, string>>;
   readonly tally: Tally;
-  /** Why pods could not be made, since epoch milliseconds. */
+  /** Why pod creation fails, and since when in epoch milliseconds. */
   readonly failure?: { readonly message: string; readonly at: number };
-  /** Failures in a row. */
+  /** Consecutive creation failures. */
   readonly attempts: number;
-  /** After a failure nothing is made for a while. */
+  /** True during the backoff after a failure, when no pods are created. */
   readonly isHeldBack?: true;
-  /** The last order that it has obeyed. */
+  /** The last scale request that was applied. */
   readonly order?: { readonly by: string; readonly number: number };
 }
 
@@ -54,9 +54,9 @@ export const NOT_COUNTED: Tally = {
 
 export interface Plan {
   readonly context: SetContext;
-  /** Names of pods to be made. */
+  /** Names of the pods to create. */
   readonly make: readonly string[];
-  /** Uids, by name, of pods to end. */
+  /** UIDs, by name, of the pods to delete. */
   readonly end: Readonly<Record<string, string>>;
 }
 
@@ -76,7 +76,7 @@ export function planOf(
   const end = staying.slice(0, Math.min(surplus, deletable)).map(({ name, uid }) => [name, uid] as const);
   const missing = Math.max(0, wanted - members.length - making.length);
   const { failure: former, attempts: failed, isHeldBack: wasHeldBack, ...rest } = before;
-  // A changed spec may be accepted, so it is tried at once.
+  // A changed spec may be accepted, so it is tried immediately.
   const isHeldBack = generation === before.tally.generation ? wasHeldBack : undefined;
   const hasRetrySucceeded = making.length < before.making.length && !wasHeldBack;
   const isMended = members.length >= wanted || hasRetrySucceeded;
@@ -101,7 +101,7 @@ export function planOf(
   return { context, make, end: Object.fromEntries(end) };
 }
 
-/** Who was told to end is still there, and counts neither as ready nor as available any more. */
+/** A pod whose deletion was requested still counts as a replica, but not as ready or available. */
 function tallyOf(members: readonly Member[], kept: readonly Member[]) {
   return {
     replicas: members.length,
@@ -126,7 +126,7 @@ function draw(
   return { names, drawn: next };
 }
 
-/** True when the count is for this very set, newer than the last one, and not what its record shows already. */
+/** True when the count is for this ReplicaSet's UID and generation, is not stale, and changes its context. */
 export function isNews(context: SetContext, count: SetCounted): boolean {
   const { metadata } = context.object;
   const isOfNow = count.uid === metadata.uid && count.generation === metadata.generation;

@@ -1,6 +1,6 @@
-// Which pods of a set end first when there are too many: those that are missed least, as Kubernetes ranks them. Pure.
+// Ranks a ReplicaSet's pods for scale-down, as Kubernetes does: the least valuable pods are deleted first. Pure.
 
-/** What is known of a pod of a set, or of one that could be. */
+/** Summary of a pod that a ReplicaSet owns or could adopt. */
 export interface KnownPod {
   readonly name: string;
   readonly uid: string;
@@ -8,25 +8,26 @@ export interface KnownPod {
   readonly node: string | undefined;
   readonly phase: string;
   readonly isReady: boolean;
-  /** Epoch milliseconds; 0: nobody has said. */
+  /** Epoch milliseconds, or 0 if unknown. */
   readonly readySince: number;
   readonly createdAt: number;
   readonly restarts: number;
   /** The annotation `controller.kubernetes.io/pod-deletion-cost`. */
   readonly cost: number;
-  /** On its way out, or ended. */
+  /** Terminating or finished. */
   readonly isLeaving: boolean;
-  /** On its way out, and not ended yet. */
+  /** Being deleted, and not finished yet. */
   readonly isTerminating: boolean;
-  /** Without being told to end. */
+  /** The pod failed without being deleted. */
   readonly hasFailed?: boolean;
 }
 
 const PHASES: readonly string[] = ['Pending', 'Unknown', 'Running'];
 
 /**
- * Who is to end first stands first. `family`: also the pods of other sets of the same Deployment. `isAvailable`: ready
- * for long enough. Kubernetes does not ask for that, but its Deployments, and ours, reckon that those others go first.
+ * Sorts pods in deletion order. `related` also includes the pods of the Deployment's other ReplicaSets. `isAvailable`
+ * means ready for `minReadySeconds`. Kubernetes does not rank by it, but its Deployments, like Troupe's, assume that
+ * unavailable pods are deleted first.
  */
 export function ranked(
   pods: readonly KnownPod[],
@@ -44,16 +45,16 @@ export function ranked(
   });
 }
 
-/** The lower at the first difference, the sooner it ends. */
+/** Returns the sort keys. The pod with the lower value at the first difference is deleted first. */
 function keysOf(pod: KnownPod, isAvailable: boolean, mates: number): number[] {
   return [
-    // Without a node, waiting, not ready, not for long enough.
+    // First unassigned pods, then pending, unready and unavailable ones.
     pod.node === undefined ? 0 : 1,
     PHASES.indexOf(pod.phase),
     pod.isReady ? 1 : 0,
     isAvailable ? 1 : 0,
     pod.cost,
-    // With others on its node, ready for less long, restarted more often, newer.
+    // Then pods with more related pods on their node, ready for a shorter time, restarted more often, or newer.
     -mates,
     pod.isReady ? -pod.readySince : 0,
     -pod.restarts,

@@ -1,4 +1,4 @@
-// What users see of a ReplicaSet. Pure.
+// Builds the Kubernetes status of a ReplicaSet. Pure.
 import { timestamp } from '../../../schemas/time.ts';
 import type { ReplicaSetStatus } from '../../../schemas/workload/replica-set.ts';
 import type { State } from '../../kernel/activation/step.ts';
@@ -20,7 +20,7 @@ export function setStatus({ context }: State<SetContext>): ReplicaSetStatus {
     message: failure.message,
     lastTransitionTime: timestamp(failure.at),
   };
-  // As in Kubernetes what is none is left out, but for the whole.
+  // As in Kubernetes, counts of zero are omitted, except for `replicas`.
   const some = Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0));
   return { replicas: tally.replicas, ...some, ...(condition && { conditions: [condition] }) };
 }

@@ -1,4 +1,5 @@
-// What DaemonSets and StatefulSets hear, beside the kernel's own events. Wire codec and machine event in one.
+// Events of the DaemonSet and StatefulSet actors, in addition to the kernel's. Each codec defines both the wire format
+// and the machine event.
 
 import * as t from 'io-ts';
 import { meta } from '../../../schemas/meta.ts';
@@ -19,7 +20,7 @@ const PodSeen = t.type(
 );
 export type PodSeen = t.TypeOf<typeof PodSeen>;
 
-/** Whether a node is to have a pod, may keep the one that it has, or is to have none. */
+/** Whether a node should run a pod (`runs`), may keep an existing one (`keeps`), or must not have one (`bars`). */
 const Fit = t.keyof({ runs: null, keeps: null, bars: null });
 export type Fit = t.TypeOf<typeof Fit>;
 
@@ -42,7 +43,7 @@ export type PodsSeen = t.TypeOf<typeof PodsSeen> & {
   readonly history?: DependentsOutdated;
 };
 
-/** Pods that were to be made are not to be; `message` says why, where that is a fault. */
+/** These pods were not created. `message` gives the reason if that was an error. */
 export const PodsUnmade = t.intersection(
   [t.type({ type: t.literal('pods.unmade'), names: t.array(t.string) }), t.partial({ message: t.string })],
   'PodsUnmade',

@@ -1,4 +1,4 @@
-// By what a template is known on the pods that are made from it, and in the history of its set. Pure.
+// The hash that identifies a template on the pods created from it and in its ControllerRevision. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import { REVISION_LABEL } from '../../../schemas/workload/notes.ts';
 import type { PodTemplate, Replicated } from '../../../schemas/workload/pod-template.ts';
@@ -6,7 +6,10 @@ import { hashFor } from '../deployment/template.ts';
 
 type Set = Pick<KubeObject, 'kind' | 'spec'>;
 
-/** By default of the newest one. Sets of other kinds may have the same name and template. */
+/**
+ * Defaults to the current template. The kind is hashed too, since sets of different kinds can have the same name and
+ * template.
+ */
 export function templateHash({ kind, spec }: Set, template?: PodTemplate): string {
   return hashFor(template ?? (spec as unknown as Replicated).template, kind);
 }

@@ -49,7 +49,7 @@ export function observeHistory({
   return outdated(writes);
 }
 
-/** `data` is the patch that kubectl applies to go back. */
+/** `data` is the patch that kubectl applies to roll back. */
 function revisionFor(set: DaemonSet): KubeObject {
   const { metadata, spec } = set;
   return {

@@ -1,4 +1,5 @@
-// The decisions of a DaemonSet or StatefulSet: it creates and deletes the pods that its plan calls for.
+// The state machine shared by DaemonSets and StatefulSets. It creates and deletes the pods that the kind's plan
+// specifies.
 
 import { enqueueActions, setup } from 'xstate';
 import type { AnyType } from '../../../schemas/any.ts';
@@ -13,7 +14,7 @@ import { rolloutComplete } from '../rollout.ts';
 import type { PodsSeen, UpkeepEvent } from './events.ts';
 import { isNews, type Plan, type UpkeepContext } from './plan.ts';
 
-/** What differs between the two kinds. */
+/** The behaviour that differs between the two kinds. */
 export interface Strategy<C extends UpkeepContext = AnyType> {
   readonly id: string;
   readonly initial: Omit<UpkeepContext, 'object'>;

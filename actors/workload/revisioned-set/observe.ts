@@ -26,7 +26,10 @@ export const podSummary = summarize(knownPod);
 export const adoption = new Adoption(podKind, podSummary);
 export const OWNS: readonly Owns[] = [{ kind: podKind, summary: podSummary }, controllerRevisionKind];
 
-/** One event carries both, so that neither a long rollout nor an unwritable ControllerRevision blocks the other. */
+/**
+ * One event carries both the pods and the history writes, so that a long rollout and an unwritable ControllerRevision
+ * cannot block each other.
+ */
 export function podsAndHistory(
   scope: ObserveScope<UpkeepContext>,
   strategy: Strategy,
@@ -60,7 +63,7 @@ function knownPod({ record }: ViewEntry<Pod>): KnownPod {
   return { labels, isLeaving: leaving || isTerminalPhase(phase), seen };
 }
 
-/** The one node that the pod of a DaemonSet asks for. */
+/** Returns the node that a DaemonSet pod's node affinity targets. */
 function nodeMeantBy({ spec }: Pod): string | undefined {
   const { requiredDuringSchedulingIgnoredDuringExecution: required } = spec?.affinity?.nodeAffinity ?? {};
   return required?.nodeSelectorTerms[0]?.matchFields?.[0]?.values?.[0];

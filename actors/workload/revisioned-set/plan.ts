@@ -1,8 +1,8 @@
-// What the plans of DaemonSets and StatefulSets have in common. Pure.
+// Planning logic shared by DaemonSets and StatefulSets. Pure.
 //
-// As with ReplicaSets, a pod is noted down here before it is asked for, and counts as one that is there until a view
-// shows what has become of it; and one that was told to end counts as lost from then on. A plan also says when another
-// would follow from the same pods, since some were ready or have waited for long enough by then.
+// As with ReplicaSets, a pod is committed here before it is requested, and counts as existing until the view shows the
+// outcome. A pod whose deletion was requested counts as unavailable from then on. A plan also gives the time at which
+// the same pods would produce a different plan, because `minReadySeconds` or a backoff has elapsed.
 
 import { backOff } from '../../../schemas/back-off.ts';
 import { isTerminalPhase } from '../../../schemas/pod/phase.ts';
@@ -13,7 +13,7 @@ import { creatable, type Refusal, retryAt } from '../back-off.ts';
 import type { RolloutContext } from '../rollout.ts';
 import type { PodSeen, PodsSeen } from './events.ts';
 
-/** What went wrong so many times in a row, last at epoch milliseconds. */
+/** Number of consecutive failures, and the time of the last one in epoch milliseconds. */
 interface Trouble {
   readonly times: number;
   readonly at: number;
@@ -21,39 +21,39 @@ interface Trouble {
 
 export interface UpkeepContext<Asked = unknown> extends RolloutContext {
   readonly object: DaemonSet | StatefulSet;
-  /** How many pods were asked for so far. */
+  /** Number of pods requested so far. */
   readonly drawn: number;
-  /** Pods that were asked for and that no view has shown yet, by name: what they are for. */
+  /** By name: the parameters of pods that were requested but that the view has not shown yet. */
   readonly making: Readonly<Record<string, Asked>>;
-  /** Uids, by name, of pods that were told to end and are not on their way out yet. */
+  /** UIDs, by name, of pods whose deletion was requested but that are not terminating yet. */
   readonly ending: Readonly<Record<string, string>>;
-  /** Pods that ended by themselves and were replaced, by their place. */
+  /** Failures of pods that terminated on their own and were replaced, by node or pod name. */
   readonly failures: Readonly<Record<string, Trouble>>;
-  /** Pods that could not be made. */
+  /** Set while the API refuses to create pods. */
   readonly refusal?: Refusal;
-  /** Of the view, and of this object, when the pods were last seen. */
+  /** View revision and generation at the last reconcile. */
   readonly seenAt: number;
   readonly generation: number;
 }
 
 export interface Plan<C extends UpkeepContext> {
   readonly context: C;
-  /** Epoch milliseconds from which on something else may follow from the same pods. */
+  /** Time at which the same pods may produce a different plan, in epoch milliseconds. */
   readonly dueAt?: number;
 }
 
 export const NOTHING_YET = { drawn: 0, making: {}, ending: {}, failures: {}, seenAt: 0, generation: 0 };
 
-/** Kubernetes' delays between pods that fail in one place. */
+/** Kubernetes' backoff between pods that fail on the same node or with the same name. */
 const FIRST_DELAY_MS = 1_000;
 const MOST_DELAY_MS = 900_000;
 const FORGIVEN_MS = 2 * MOST_DELAY_MS;
 
-/** One look at the pods: what is known of each, what is to be done, and when to look again. */
+/** One planning pass. It classifies the pods, collects creations and deletions, and tracks when to reconcile again. */
 export class Look<Asked> {
   readonly making: Record<string, Asked>;
   readonly ending: Record<string, string>;
-  /** Epoch milliseconds of what the look has to wait for. */
+  /** Future times at which the plan may change, in epoch milliseconds. */
   private readonly waits: number[] = [];
   private readonly failures: Record<string, Trouble>;
   private readonly before: UpkeepContext<Asked>;
@@ -78,12 +78,12 @@ export class Look<Asked> {
     this.failures = kept(before.failures, (_place, failure) => at < failure.at + FORGIVEN_MS);
   }
 
-  /** It runs, or will, and nobody has told it to end. */
+  /** True when the pod is running or pending, and its deletion has not been requested. */
   stays({ name, phase, leaving }: PodSeen): boolean {
     return !leaving && !isTerminalPhase(phase) && !Object.hasOwn(this.ending, name);
   }
 
-  /** It stays, and has been ready for long enough. */
+  /** True when the pod is active and has been ready for `minReadySeconds`. */
   isUp(pod: PodSeen): boolean {
     if (!this.stays(pod) || pod.phase !== 'Running' || pod.readySince === 0) return false;
     return this.isPast(this.minReadyMs === 0 ? 0 : pod.readySince + this.minReadyMs);
@@ -93,7 +93,7 @@ export class Look<Asked> {
     this.ending[name] = uid;
   }
 
-  /** Has those that ended by themselves make way: the next in the same place ever later. */
+  /** Deletes pods that terminated on their own, with a growing backoff for each node or pod name. */
   endFailed(placeOf: (pod: PodSeen) => string): void {
     for (const pod of this.seen.pods) {
       if (pod.leaving || !isTerminalPhase(pod.phase) || Object.hasOwn(this.ending, pod.name)) continue;
@@ -104,20 +104,20 @@ export class Look<Asked> {
     }
   }
 
-  /** How many may be asked for now. */
+  /** Number of pods that may be requested now. */
   get room(): number {
     const { refusal } = this;
     const most = creatable(Object.keys(this.making).length, refusal !== undefined);
     return refusal && most > 0 && !this.isPast(retryAt(refusal)) ? 0 : most;
   }
 
-  /** `named`: what the pod with this number is called. */
+  /** Requests a pod. `nameOf` returns the name for a sequence number. */
   make(named: (number: number) => string, askedOf: (number: number) => Asked): void {
     this.drawn += 1;
     this.making[named(this.drawn)] = askedOf(this.drawn);
   }
 
-  /** What all plans keep. */
+  /** The context fields that both kinds store. */
   get context(): Omit<UpkeepContext<Asked>, 'object'> {
     const { drawn, making, ending, failures, refusal, seen } = this;
     const { revision: seenAt, generation } = seen;
@@ -128,7 +128,7 @@ export class Look<Asked> {
     return this.waits.length > 0 ? { dueAt: this.waits.reduce((a, b) => Math.min(a, b)) } : {};
   }
 
-  /** A created pod or a changed spec ends the back-off. */
+  /** A created pod or a changed spec ends the backoff. */
   private get refusal(): Refusal | undefined {
     const { making, refusal, generation } = this.before;
     if (generation !== this.seen.generation) return undefined;
@@ -148,7 +148,7 @@ function kept<T>(
   return Object.fromEntries(Object.entries(all).filter(([name, value]) => isKept(name, value)));
 }
 
-/** True when they are of the very set as it is now, and something follows from them. */
+/** True when the observation is current for this object's UID and generation, and changes its context. */
 export function isNews<C extends UpkeepContext>(context: C, seen: PodsSeen, next: C): boolean {
   const { uid, generation } = context.object.metadata;
   if (seen.uid !== uid || seen.generation !== generation || seen.revision < context.seenAt) return false;

@@ -1,4 +1,4 @@
-// The actor of a StatefulSet: its plan, effects and status tied together for the kernel.
+// Defines the StatefulSet kind from its plan, effects and status.
 
 import { statefulSetKind } from '../../../schemas/workload/stateful-set.ts';
 import type { State } from '../../kernel/activation/step.ts';

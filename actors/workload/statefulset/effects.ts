@@ -1,5 +1,5 @@
-// What a StatefulSet does in the world: it asks for claims and pods, and has pods end. Each may be repeated without
-// harm; none decides anything.
+// Effects of the StatefulSet actor: creates claims and pods, and deletes pods. All are idempotent, and the machine
+// makes the decisions.
 import { keyOf } from '../../../messaging/identity.ts';
 import { bucketsOf } from '../../../messaging/subjects.ts';
 import { hasCode, TroupeError } from '../../../schemas/errors.ts';
@@ -12,7 +12,7 @@ import { end, makePods } from '../pods.ts';
 import type { Asked } from './plan.ts';
 import { claimsFor, podNamed } from './pod.ts';
 
-/** Pods by name. */
+/** Creates the pods, which are keyed by name, each after its claims. */
 const make: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, Asked>> }, scope) => {
   const set = scope.object as StatefulSet;
   const bodyOf = async (name: string) => {
@@ -24,7 +24,10 @@ const make: PerformEffect = async ({ pods }: { pods: Readonly<Record<string, Ask
   return unmade && { type: 'pods.unmade', ...unmade };
 };
 
-/** One that is there is taken as it is. Errors: `ALREADY_EXISTS` while it is on its way out: a pod would hold it up. */
+/**
+ * Reuses an existing claim. Errors: `ALREADY_EXISTS` while the claim is being deleted, since a new pod would block its
+ * deletion.
+ */
 async function makeClaim(claim: VolumeClaim, scope: EffectScope): Promise<void> {
   const { name, namespace = '' } = claim.metadata;
   const id = { plural: 'persistentvolumeclaims', namespace, name };

@@ -1,4 +1,4 @@
-// Gives the machine of a StatefulSet its pods, once their claims have the owners that the retention policy calls for.
+// Observes a StatefulSet's pods for its machine, once their claims have the owners that the retention policy requires.
 // No pod is deleted before that.
 
 import { idOfKey } from '../../../messaging/identity.ts';
@@ -40,7 +40,7 @@ function claimPatches(set: StatefulSet, pod: PodSeen, view: View): Write[] {
   });
 }
 
-/** Who takes the claims of this pod along; undefined: they stay. */
+/** Returns the owner whose deletion also deletes this pod's claims, or undefined if the claims are retained. */
 function ownerFor(
   { apiVersion, kind, metadata, spec }: StatefulSet,
   pod: PodSeen,

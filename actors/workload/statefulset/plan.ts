@@ -1,12 +1,11 @@
-// What a StatefulSet makes of its pods as they are: which one is made next, which one ends, and what it says of itself.
-// Pure.
+// Plans a StatefulSet from its pods: which pod to create or delete next, and its status counts. Pure.
 //
-// There is one pod of each name: a name is free only when the view shows nothing of the pod that had it, and the pod's
-// own actor gives it up only when its node has said that nothing is left, or that node is known to be no more.
+// There is at most one pod per name. A name is free only when the view no longer shows the previous pod, and the Pod
+// actor removes its record only after its node has confirmed the termination or has been deleted.
 //
-// In order, each pod waits for those before it, and the last goes first. Kubernetes then also waits for a pod of a
-// broken template to become ready, which it never does, until somebody deletes it (kubernetes#67250). Here the next one
-// to be replaced need not be ready.
+// With OrderedReady, each pod waits for its predecessors, and the highest ordinal is deleted first. Kubernetes also
+// waits forever for a pod with a broken template to become ready, until a user deletes it (kubernetes#67250). Here the
+// next pod to be replaced does not have to be ready.
 
 import { shareOf } from '../../../schemas/share.ts';
 import type { PodTemplate } from '../../../schemas/workload/pod-template.ts';
@@ -18,10 +17,10 @@ import type { Strategy } from '../revisioned-set/machine.ts';
 import { Look, NOTHING_YET, type Plan, type UpkeepContext } from '../revisioned-set/plan.ts';
 import { ordinalOf } from './pod.ts';
 
-/** A pod that is asked for: `number` tells it from others that had its name. */
+/** A requested pod. `number` distinguishes it from earlier pods with the same name. */
 export interface Asked {
   readonly number: number;
-  /** Where it is not the newest one. */
+  /** Set when the pod must not use the latest template. */
   readonly template?: PodTemplate;
 }
 
@@ -29,14 +28,14 @@ export interface Tally {
   readonly replicas: number;
   readonly ready: number;
   readonly available: number;
-  /** Of the former template, and of the newest. */
+  /** Pods with the previous template, and pods with the latest one. */
   readonly current: number;
   readonly updated: number;
 }
 
 export interface StatefulContext extends UpkeepContext<Asked> {
   readonly object: StatefulSet;
-  /** The template that all pods had before the newest one, or have. */
+  /** The template of the last completed rollout. */
   readonly current?: PodTemplate;
   readonly tally: Tally;
 }
@@ -44,7 +43,7 @@ export interface StatefulContext extends UpkeepContext<Asked> {
 const NO_PODS: Tally = { replicas: 0, ready: 0, available: 0, current: 0, updated: 0 };
 export const FIRST_CONTEXT = { ...NOTHING_YET, tally: NO_PODS };
 
-/** The place of a pod that there is to be. */
+/** An ordinal that should have a pod. */
 interface Place {
   readonly name: string;
   readonly index: number;
@@ -86,7 +85,7 @@ function placesOf(set: StatefulSet, pods: readonly PodSeen[]): { places: Place[]
   const start = ordinals?.start ?? 0;
   const named = new Map(pods.map((pod) => [pod.name, pod]));
   const ordinal = ({ name }: PodSeen) => ordinalOf(set, name) ?? 0;
-  // Places further than two batches beyond the last pod are all empty, and none of them is filled next.
+  // Slots more than two batches beyond the last pod are all empty, and none of them is filled in this step.
   const used = pods.reduce((most, pod) => Math.max(most, ordinal(pod) - start + 1), 0);
   const places = Array.from({ length: Math.min(replicas, used + 2 * AT_ONCE) }, (_, index) => {
     const name = `${set.metadata.name}-${start + index}`;
@@ -100,11 +99,11 @@ function placesOf(set: StatefulSet, pods: readonly PodSeen[]): { places: Place[]
 interface Filling {
   readonly look: Look<Asked>;
   readonly isOrdered: boolean;
-  /** The template of a pod that is not to have the newest one. */
+  /** Returns the previous template for an ordinal that must not be updated. */
   readonly former: (index: number) => PodTemplate | undefined;
 }
 
-/** Has missing pods made; true when all are there and available. */
+/** Creates missing pods. Returns true when all pods exist and are available. */
 function fill(places: readonly Place[], { look, isOrdered, former }: Filling): boolean {
   let isComplete = true;
   for (const { name, index, pod } of places) {
@@ -122,14 +121,14 @@ function fill(places: readonly Place[], { look, isOrdered, former }: Filling): b
   return isComplete;
 }
 
-/** Below the partition pods keep the template that all had before. */
+/** Pods below the partition keep the previous template. */
 function formerFor({ updateStrategy }: StatefulSetSpec, current: PodTemplate): Filling['former'] {
   const { type, rollingUpdate } = updateStrategy ?? {};
   const { partition = 0 } = type === 'OnDelete' ? {} : (rollingUpdate ?? {});
   return (index) => (index < partition ? current : undefined);
 }
 
-/** Has those end that are too many, the last first; true when none is left. */
+/** Deletes excess pods, highest ordinal first. Returns true when none remain. */
 function reduce(
   surplus: readonly PodSeen[],
   { look, isOrdered, mayEnd }: Pick<Filling, 'look' | 'isOrdered'> & { readonly mayEnd: boolean },
@@ -142,8 +141,8 @@ function reduce(
 }
 
 /**
- * Has pods of a former template make way for the newest, the last first. In order, one that serves goes only when all
- * before it do, too.
+ * Deletes outdated pods so that they are recreated with the latest template, highest ordinal first. With OrderedReady,
+ * an available pod is deleted only when all of its predecessors are available.
  */
 function renew(
   places: readonly Place[],

@@ -1,4 +1,4 @@
-// The pods of a StatefulSet and their claims: what they are called, and how each knows which one it is. Pure.
+// Builds the pods of a StatefulSet and their claims, with their stable names and identity labels. Pure.
 import type { KubeObject } from '../../../schemas/object.ts';
 import type { VolumeClaim } from '../../../schemas/volume/claim.ts';
 import { withClaims } from '../../../schemas/workload/stateful-rules.ts';
@@ -10,7 +10,7 @@ import type { Asked } from './plan.ts';
 const NAME_LABEL = 'statefulset.kubernetes.io/pod-name';
 const INDEX_LABEL = 'apps.kubernetes.io/pod-index';
 
-/** The number in the name of a pod; undefined for one that is none of the set's. */
+/** Returns the ordinal in a pod's name, or undefined if the name does not belong to the StatefulSet. */
 export function ordinalOf({ metadata }: Pick<KubeObject, 'metadata'>, pod: string): number | undefined {
   const end = pod.startsWith(`${metadata.name}-`) ? pod.slice(metadata.name.length + 1) : '';
   return /^(0|[1-9]\d*)$/.test(end) ? Number(end) : undefined;
@@ -25,7 +25,7 @@ export function podNamed(set: StatefulSet, name: string, { template }: Asked): K
   return { ...pod, spec: { ...withClaims(spec, (claim) => `${claim}-${name}`).spec, ...own } };
 }
 
-/** What a pod of this name stores in: made before it, and there when it comes back. */
+/** Returns the claims of the pod with this name. They are created before the pod, and reused when it is recreated. */
 export function claimsFor({ metadata, spec }: StatefulSet, pod: string): VolumeClaim[] {
   return (spec!.volumeClaimTemplates ?? []).map((template) => {
     const { name, labels, annotations } = template.metadata ?? {};

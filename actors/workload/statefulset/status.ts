@@ -1,4 +1,4 @@
-// What users see of a StatefulSet. Pure.
+// Builds the Kubernetes status of a StatefulSet. Pure.
 import type { StatefulSetStatus } from '../../../schemas/workload/stateful-set.ts';
 import type { State } from '../../kernel/activation/step.ts';
 import { templateHash } from '../revisioned-set/hash.ts';
@@ -17,7 +17,7 @@ export function statefulStatus({ context }: State<StatefulContext>): StatefulSet
   return {
     replicas,
     availableReplicas,
-    // As in Kubernetes these are left out when they are none.
+    // As in Kubernetes, these fields are omitted when they are zero.
     ...Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0)),
     ...(current && {
       currentRevision: named(templateHash(object, current)),
