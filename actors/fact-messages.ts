@@ -11,7 +11,7 @@ const NODE_FACT = 'troupe.<cluster>.fact.nodes._.<name>';
 const SERVICE_FACT = 'troupe.<cluster>.fact.services.<namespace>.<name>';
 const ANY_FACT = 'troupe.<cluster>.fact.<plural>.<namespace>.<name>';
 
-/** The news: facts, each a CloudEvent. `body` is its `data`. */
+/** Each fact is a CloudEvent, and `body` describes its `data`. */
 export const FACT_MESSAGES: readonly MessageRow[] = [
   fact(`${ANY_FACT}.created`, OBJECT, 'The object was created.'),
   fact(`${ANY_FACT}.changed`, OBJECT, 'A request changed the object.'),

@@ -1,4 +1,5 @@
-// A whole host: the kernel with every kind of actor Troupe has, the first namespaces, and ears for the nodes.
+// Starts a complete host: the kernel with all built-in kinds, the initial namespaces and the handlers for node
+// requests.
 
 import { type ActorId, keyOf } from '../messaging/identity.ts';
 import { hasCode } from '../schemas/errors.ts';
@@ -65,7 +66,7 @@ import { ReplicaSet, ReplicationController } from './workload/replicaset/actor.t
 import { ControllerRevisions } from './workload/revisioned-set/history.ts';
 import { StatefulSet } from './workload/statefulset/actor.ts';
 
-/** Every kind of actor of Troupe; Services with the usual ranges. */
+/** The definitions of all built-in kinds, with the default Service ranges. */
 export const DEFINITIONS: readonly ActorDefinition[] = definitionsFor(SERVICE_RANGES);
 
 function definitionsFor(
@@ -130,7 +131,9 @@ export interface StartHostOptions
   readonly defaultStorageClass?: boolean;
   /** Changes how much history the whole cluster keeps. Default: the stored setting. */
   readonly historyRetention?: Retention;
-  /** Stores facts in a JetStream stream; `{}` keeps 24 hours and 256 MiB. Default: unchanged, at first off. */
+  /**
+   * Stores facts in a JetStream stream; `{}` keeps 24 hours and 256 MiB. Default: the stored setting, initially off.
+   */
   readonly factRetention?: Retention | false;
 }
 
@@ -193,7 +196,7 @@ export async function startHost(options: StartHostOptions): Promise<RunningHost>
   return { kernel, ranges, stop, crash, [Symbol.asyncDispose]: stop };
 }
 
-/** What every cluster has from the beginning. */
+/** Creates the objects that every cluster starts with, unless they exist. */
 async function createFirst(
   { router, view, world }: Host,
   ranges: ServiceRanges,

@@ -1,5 +1,5 @@
-// Every message of Troupe in one table: subject, body, answer, who says it and why. The reference
-// documentation is made from it, and a spec compares the two; nothing at run time depends on it.
+// The table of all Troupe messages: subject, sender, purpose, body and reply. The reference documentation is generated
+// from it, and a spec compares the two. It is not used at run time.
 import type { MessageRow } from '../schemas/protocols/message-row.ts';
 import {
   Accepted,
@@ -37,7 +37,7 @@ import { WORKLOAD_MAIL_MESSAGES } from './workload/messages.ts';
 
 const OBJECT = 'the object';
 
-/** Verbs of the public door. Options go in the header `Troupe-Options`, a JSON object. */
+/** The verbs of the NATS API. Options go in the header `Troupe-Options`, as a JSON object. */
 export const API_MESSAGES: readonly MessageRow[] = [
   row('create', 'Creates an object. `fieldValidation`, `dryRun`.', 'the object', OBJECT),
   row(
@@ -156,7 +156,7 @@ function row(verb: string, about: string, body: string, answer: string): Message
 
 const toNode = (verb: string) => `troupe.<cluster>.node.<node>.${verb}`;
 
-/** What actors say to a node's agent. */
+/** Requests to a node's agent. */
 export const NODE_MESSAGES: readonly MessageRow[] = [
   {
     subject: toNode('offer'),
@@ -220,7 +220,7 @@ const toService = 'troupe.<cluster>.mail.<shard>.services.<namespace>.<name>';
 const toNodeActor = 'troupe.<cluster>.mail.<shard>.nodes._.<name>';
 const itself = 'itself';
 
-/** What the mailboxes of actors take, beside the API's verbs as `object.<verb>`. */
+/** The events that actors accept, besides the API verbs as `object.<verb>`. */
 export const MAIL_MESSAGES: readonly MessageRow[] = [
   {
     subject: 'troupe.<cluster>.from.<node>.mail.<shard>.pods.<namespace>.<name>',

@@ -19,16 +19,16 @@ import type { ViewEntry } from '../kernel/store/view-entry.ts';
 
 type Policy = keyof typeof PROPAGATION;
 
-/** Between lookups of an owner that the view lacks. */
+/** Interval between lookups of an owner that is missing from the view. */
 const LOOKUP_MS = 1_000;
 
 interface Owner {
   readonly key: string;
-  /** Undefined when the view does not show it. */
+  /** Undefined when the owner is missing from the view. */
   uid: string | undefined;
-  /** Keys of the objects that refer to it, or to an earlier object of its name. */
+  /** Keys of the objects that refer to this owner, or to an earlier object with the same name. */
   readonly dependents: Set<string>;
-  /** By uid: true when the store confirmed that it is gone, false during a lookup. */
+  /** By uid: true when the store confirmed that the owner is gone, false during a lookup. */
   readonly lookups: Map<string, boolean>;
 }
 
@@ -184,7 +184,7 @@ class GarbageCollector {
   }
 }
 
-/** One for each host, since hosts can share a view. */
+/** Creates the garbage collection rule. Each host needs its own, since hosts can share a view. */
 export function garbageCollection(): SharedRule {
   const collector = readModel((host, notify) => new GarbageCollector(host, notify));
   return { source: collector.source, verbFor: (entry, view) => collector.of(view).verbFor(entry) };
@@ -217,7 +217,7 @@ function patch(entry: ViewEntry, metadata: Partial<ObjectMeta>): AnyEventObject 
   return patchMetadata(entry, { ...untracked, ...metadata });
 }
 
-/** At the observed revision only, since the object may have been adopted meanwhile. */
+/** Deletes only at the observed revision, since the object may have been adopted in the meantime. */
 function deletion(entry: ViewEntry, propagationPolicy?: Policy): AnyEventObject {
   if (isTracked(entry)) return patch(entry, {});
   const preconditions = { resourceVersion: String(entry.revision) };

@@ -1,5 +1,4 @@
-// The decisions of a namespace: it is there until it is deleted, and then stays until nothing is in it any more. It
-// never touches the world.
+// State machine of a Namespace. A deleted namespace stays until it contains no objects. Pure.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../schemas/back-off.ts';
@@ -8,7 +7,7 @@ import { effect, kernelEffects, machineTypes } from '../kernel/registry/machine-
 
 export interface NamespaceContext {
   readonly object: Namespace;
-  /** Rounds of asking what is in it to end. */
+  /** Number of attempts to delete the namespace's objects. */
   readonly rounds?: number;
 }
 
@@ -32,7 +31,7 @@ export const namespaceMachine = setup({
         'object.deleted': 'draining',
       },
     },
-    // What is in it is asked to end, again and again: something may still have come in, or takes its time.
+    // Deletes the namespace's objects repeatedly, since some may be created late or be slow to terminate.
     draining: {
       entry: 'drain',
       after: { again: { target: 'draining', reenter: true, actions: 'count' } },

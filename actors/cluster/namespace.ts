@@ -1,4 +1,5 @@
-// The Namespace actor: it exists, and is Active until it is deleted; then it has all that is in it end, and goes last.
+// The Namespace actor. A namespace is Active until it is deleted. It then deletes all of its objects and is removed
+// last.
 
 import * as t from 'io-ts';
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
@@ -17,9 +18,9 @@ import { namespaceMachine } from './namespace-machine.ts';
 
 /** Namespaces that every cluster has. */
 export const FIRST_NAMESPACES = ['default', 'kube-system', 'kube-public', 'kube-node-lease'];
-/** Those without which a cluster cannot be. */
+/** Namespaces that cannot be deleted. */
 const IMMORTAL: readonly string[] = ['default', 'kube-system', 'kube-public'];
-/** Objects asked to end at a time. */
+/** Delete requests sent concurrently. */
 const AT_ONCE = 50;
 
 export const NamespaceEmpty = t.type({ type: t.literal('namespace.empty') }, 'NamespaceEmpty');
@@ -35,7 +36,7 @@ const drain: PerformEffect = async (_params, scope) => {
     await Promise.all(
       staying.slice(from, from + AT_ONCE).map(async ({ key, record }) => {
         const body = { preconditions: { uid: record.object.metadata.uid } };
-        // What does not answer, or has gone meanwhile, is looked at again in the next round.
+        // Errors are ignored: the next round retries every object that still exists.
         await scope.ask(idOfKey(key), { type: 'object.delete', body }).catch(() => {});
       }),
     );
@@ -44,13 +45,13 @@ const drain: PerformEffect = async (_params, scope) => {
 };
 
 // COMPAT(0.1.0): adds the name label to stored namespaces.
-/** For a namespace that was stored before the label became a default. */
+/** Adds the name label to a namespace that was stored before the label became a default. */
 function addNameLabel(name: string): Write {
   const key = keyOf({ plural: namespaceKind.plural, namespace: '', name });
   return { key, type: 'object.patch', body: { metadata: { labels: { [NAME_LABEL]: name } } } };
 }
 
-/** Each namespace keeps its default objects in existence; that of `apiService` also that Service. */
+/** Each namespace recreates its missing default objects. The namespace of `apiService` also recreates that Service. */
 export function namespaceActor(apiService: KubeObject): ActorDefinition {
   const creation = createObject(serviceKind, apiService);
   const id = idOfKey(creation.key);

@@ -1,4 +1,4 @@
-// The decisions of an APIService: it records whether its extension API server is available.
+// The APIService state machine. It records whether the extension API server is available.
 import * as t from 'io-ts';
 import { assign, setup } from 'xstate';
 import type { APIService } from '../../../schemas/extension/api-service.ts';
@@ -30,7 +30,7 @@ export const apiServiceMachine = setup({
       on: {
         'apiservice.check': { actions: 'check' },
         'apiservice.checked': {
-          // Each commit causes another check, and a message can differ every time.
+          // Compares only the reason: each commit triggers another check, and the message can differ every time.
           guard: ({ context, event }) => context.availability?.reason !== event.reason,
           actions: assign(({ context: { availability }, event: { isAvailable, reason, message, at } }) => {
             const since = availability?.isAvailable === isAvailable ? availability.since : at;

@@ -64,7 +64,7 @@ export const APIService = defineKind({
   ],
 });
 
-/** The availability of an APIService whose server is never called. */
+/** The availability of an APIService whose server is never called. Undefined if the server must be checked. */
 function withoutCall({ spec }: ServiceObject, caller: Caller): Availability | undefined {
   const apiVersion = `${spec!.group}/${spec!.version}`;
   const custom = [...caller.view.all(definitionKind.plural)].flatMap(versionsIn);

@@ -1,5 +1,5 @@
-// The ConfigMap and Secret actors: they exist, hold values, and announce their changes. Nobody may learn of a value
-// here but by asking the API for the object.
+// The ConfigMap and Secret actors. They store values and announce changes. A value must be readable only by getting the
+// object from the API.
 
 import { configMapKind } from '../../../schemas/config-map.ts';
 import { secretKind } from '../../../schemas/secret.ts';

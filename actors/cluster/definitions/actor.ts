@@ -100,7 +100,7 @@ async function deleteObjects(scope: EffectScope): Promise<boolean> {
   await view.reach(await bucket.lastRevision());
   const entries = [...view.all(plural)];
   if (object.metadata.annotations?.[HOSTED] && !(await hasHost(world.bus, subjectsOf(cluster), plural))) {
-    // The service is gone, so no actor can run its cleanup. This is the way to uninstall its kind.
+    // No process hosts the kind, so no actor can run its cleanup. Deleting the records uninstalls the kind.
     for (const { key, revision } of entries) await view.reach(await bucket.delete(key, revision));
   } else {
     const live = entries.filter(({ record }) => record.object.metadata.deletionTimestamp === undefined);

@@ -10,10 +10,10 @@ import { orThrow } from '../../../schemas/or-throw.ts';
 import { decodeObject } from '../../../schemas/validate.ts';
 import { type Caller, sendReview, whySimulated } from '../../admission/webhooks/call.ts';
 
-/** Shorter than one attempt of a client, so that a read reports the webhook as the cause. */
+/** Shorter than a client's timeout per attempt, so that a failed read reports the webhook as the cause. */
 const TIMEOUT_SECONDS = 4;
 
-/** One version of a custom kind, with the conversion into it. */
+/** Adds conversion by webhook to one version of a custom kind. */
 export function withConversion(kind: Kind, webhook: ConversionWebhook | undefined, caller: Caller): Kind {
   if (!webhook) return kind;
   const { apiVersion } = kind;
@@ -60,7 +60,7 @@ async function convert(
   return objects.map((object, index) => checked(convertedObjects[index], object, kind));
 }
 
-/** Of the metadata, a webhook may change only labels and annotations. */
+/** Validates a converted object. In the metadata, a webhook may change only labels and annotations. */
 function checked(result: KubeObject | undefined, { metadata }: KubeObject, kind: Kind): KubeObject {
   if (result?.apiVersion !== kind.apiVersion || result.kind !== kind.kind)
     throw new Error(`returned an object that is not ${kind.apiVersion}, Kind=${kind.kind}`);

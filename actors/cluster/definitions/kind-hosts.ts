@@ -40,7 +40,7 @@ export async function startKindHosts({
   limits,
   freeDiskBytes,
 }: KindHostOptions): Promise<KindHosts> {
-  // The last to start is the first to stop, since the first may own the view.
+  // Hosts stop in reverse start order, since the first one may own the view.
   const hosts: Host[] = [];
   const stop = async () => {
     for (const host of hosts.splice(0)) await host.stop();

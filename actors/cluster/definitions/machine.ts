@@ -1,4 +1,5 @@
-// The decisions of a CustomResourceDefinition: it is established until it is deleted, and then waits for its objects.
+// State machine of a CustomResourceDefinition. It is established until deleted, and then waits until its objects are
+// deleted.
 
 import { assign, setup } from 'xstate';
 import { backOff } from '../../../schemas/back-off.ts';

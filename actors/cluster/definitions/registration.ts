@@ -1,4 +1,4 @@
-// Keeps a host's registry in step with the stored CustomResourceDefinitions.
+// Keeps a host's registry in sync with the stored CustomResourceDefinitions.
 import { idOfKey } from '../../../messaging/identity.ts';
 import { customKind, storagePlural } from '../../../schemas/custom/custom-kind.ts';
 import { type CustomResourceDefinition, definitionKind, HOSTED } from '../../../schemas/custom/definition.ts';
@@ -17,7 +17,7 @@ export function registerCustomKinds(host: Caller & Pick<Host, 'registry' | 'host
   const { view, registry, hostedKind } = host;
   view.onEach([definitionKind.plural], ({ key, now }) => {
     const plural = storagePlural(idOfKey(key).name);
-    // The host of a user's kind has the definition with the machine.
+    // The host of a user's kind has already registered the full definition, including its machine.
     if (plural === hostedKind) return;
     if (now) registry.set(definitionFor(now.record.object, now.revision, host));
     else registry.delete(plural);

@@ -1,6 +1,6 @@
-// Where machines join and renew their credentials: served by hosts that can sign, which are those beside the keys of
-// the cluster. Who asks by a token is known by the subject, which NATS lets only that token use; whoever asks for a
-// renewal gets a credential for the key that has joined under that name, which is of use to nobody else.
+// Handles join and credential renewal requests. It runs on signing hosts, which hold the cluster's keys. The subject of
+// a join request identifies the token, since NATS lets only that token publish to it. A renewal returns a credential
+// for the public key that joined under that name, so it is useless to any other client.
 import { asTroupeError, decode, encode, respondError } from '../../../messaging/envelope.ts';
 import type { Member } from '../../../messaging/permissions.ts';
 import type { Bucket, Bus, Clock, Message, Subscription, Trace } from '../../../messaging/ports.ts';
@@ -14,12 +14,12 @@ import { revokedIn, revokedKey } from './revocation.ts';
 import { checkToken, tokenKey, tokenOf, usedOnce } from './token.ts';
 import { makeVoid, type Spread } from './voiding.ts';
 
-/** Makes the credential of a member for its key. */
+/** Signs a member's credential for its public key. */
 export type Sign = (member: Member, publicKey: string, expiresAt: number) => Promise<string>;
 
-/** What a desk of a host that can sign works with. */
+/** Dependencies of the request handlers on a signing host. */
 export interface SigningDesk {
-  /** The name of the host that serves. */
+  /** Name of this host. */
   readonly host: string;
   readonly subjects: Subjects;
   readonly bus: Bus;
@@ -33,28 +33,28 @@ export interface SigningDesk {
 }
 
 export interface JoinDeskOptions extends SigningDesk {
-  /** Makes a host a user of the NATS servers' own account, too. */
+  /** Signs an additional credential for a host, in the NATS system account. */
   readonly signSystem: Sign;
-  /** The keys of the cluster, for one public key alone. */
+  /** Returns the cluster's keys, encrypted for one public key. */
   readonly share: (sealTo: string) => Sealed;
 }
 
-/** Text that only the one it is for can read. */
+/** Ciphertext that only its recipient can decrypt. */
 export interface Sealed {
   readonly text: string;
-  /** Public key of who sealed it. */
+  /** Public key of the sender. */
   readonly by: string;
 }
 
-/** What who joins or renews is given. */
+/** Reply to a join or renewal request. */
 export interface Joined {
   readonly jwt: string;
-  /** Of a host, for the same key: by it a lost leader of the NATS servers is replaced at once. */
+  /** Hosts only: a system account JWT for the same key, used to replace a lost NATS leader immediately. */
   readonly system?: string;
   readonly expiresAt: number;
-  /** Where the cluster's NATS is reached now. */
+  /** Current addresses of the cluster's NATS servers. */
   readonly servers?: readonly string[];
-  /** Of a host that is to sign. */
+  /** The cluster's keys. Sent only to a signing host. */
   readonly keys?: Sealed;
 }
 
@@ -78,7 +78,7 @@ export class JoinDesk {
         options.host,
         serve((message) => this.join(message)),
       ),
-      // Asked for again and again until somebody answers.
+      // A queue group is enough, since the client retries a renewal until a host replies.
       bus.subscribe(subjects.renewals, (message) => void renew(message), { queue: GROUP }),
     ];
   }
@@ -108,12 +108,12 @@ export class JoinDesk {
     const kept = await readKept(bucket, tokenKey(id));
     const before = await readKept(bucket, memberKey(role, name));
     const former = before && memberOf(before.record);
-    // Who has joined by this token with this key asks again, since the answer was lost.
+    // The same token and key have already joined: this is a retry after a lost reply.
     const again = former?.publicKey === publicKey && former.token === id;
     const { credentialMs, signs } = checkToken(kept && tokenOf(kept.record), role, clock.now(), again);
     const node =
       role === 'node' ? await readKept(bucket, { plural: 'nodes', namespace: '', name }) : undefined;
-    // One whose credential was revoked cannot be that node any more, even if it was heard a moment ago.
+    // A machine whose credential was revoked has lost the node name, even if its last heartbeat is recent.
     const revoked = former ? [] : revokedIn((await readKept(bucket, revokedKey))?.record);
     const isVoid = revoked.some((one) => one.role === role && one.name === name);
     if (!isVoid) checkFree(asked, former, node?.record.object, clock.now());
@@ -124,7 +124,8 @@ export class JoinDesk {
         'sealTo: a signing host must provide a public key to encrypt the signing key for',
       );
     }
-    // Another machine had the name: its disk may hold a credential that is good, and would be for this one's pods.
+    // Another machine used this name. Its disk may hold a valid credential, which would give access to the new
+    // machine's pods.
     const isOther = former !== undefined && former.publicKey !== publicKey && former.expiresAt > clock.now();
     if (isOther) await makeVoid(this.options, former);
     if (!again) await this.use(id, role);
@@ -136,7 +137,7 @@ export class JoinDesk {
     return signs ? { ...joined, keys: share(sealTo!) } : joined;
   }
 
-  /** The first host has never joined, and lives. Throws ALREADY_EXISTS. */
+  /** Throws ALREADY_EXISTS if a running host has this name. The first host never joins, so it has no member record. */
   private async checkSilent(host: string): Promise<void> {
     if (!(await answersAs(host, { ...this.options, withinMs: HERE_MS }))) return;
     throw new TroupeError('ALREADY_EXISTS', `host "${host}" already exists`);
@@ -160,7 +161,7 @@ export class JoinDesk {
     return { ...joined, system: await signSystem({ role, name }, publicKey, expiresAt) };
   }
 
-  /** Counts one use; nobody joins beyond what the token is for, however many ask at once. */
+  /** Counts one use of the token. Concurrent joins cannot exceed its limit. */
   private async use(id: string, role: string): Promise<void> {
     const { bucket, clock } = this.options;
     await changeKept(bucket, tokenKey(id), (record) => {

@@ -1,5 +1,5 @@
-// Who has joined: a name, and the public key that its credentials are made for. The record is what makes a name one
-// machine's. Pure.
+// Member records. Each binds the name of a joined machine to the public key that its credentials are signed for, which
+// reserves the name for that machine. Pure.
 
 import type { ActorId } from '../../../messaging/identity.ts';
 import { isConditionTrue } from '../../../schemas/conditions.ts';
@@ -15,12 +15,12 @@ export interface MemberSpec {
   readonly role: JoinRole;
   readonly name: string;
   readonly publicKey: string;
-  /** The id of the token that it joined by. */
+  /** ID of the token that the member joined with. */
   readonly token?: string;
-  /** Of its newest credential, in epoch milliseconds. */
+  /** Expiry of the newest credential, in epoch milliseconds. */
   readonly expiresAt: number;
   readonly credentialMs: number;
-  /** It has the keys of the cluster. */
+  /** True when the member holds the cluster's keys. */
   readonly signs?: boolean;
 }
 
@@ -39,12 +39,12 @@ export function memberOf({ object }: ActorRecord): MemberSpec {
   return object.spec as unknown as MemberSpec;
 }
 
-/** What who wants to join says. */
+/** Body of a join request. */
 export interface JoinRequest {
   readonly role: JoinRole;
   readonly name: string;
   readonly publicKey: string;
-  /** Public curve key that what is secret is sealed for. */
+  /** Public curve key for which secrets in the reply are encrypted. */
   readonly sealTo?: string;
 }
 
@@ -74,7 +74,7 @@ function publicKeyOf(value: unknown): string {
   throw new TroupeError('BAD_REQUEST', 'publicKey: must be the public key of a NATS user');
 }
 
-/** What who wants a token says: its id and public key, made where it is wanted, and what it is for. */
+/** Body of a request for a join token: its ID and public key, which the client generates, and its spec. */
 export interface TokenRequest {
   readonly id: string;
   readonly publicKey: string;
@@ -101,12 +101,12 @@ export function readTokenRequest(value: unknown): TokenRequest {
   return { id, publicKey: publicKeyOf(publicKey), spec: signs ? { ...rest, signs } : rest };
 }
 
-/** So long a node may take from its credential until it is Ready. */
+/** Time allowed for a node to become Ready after its credential is issued. */
 const STARTING_MS = 60_000;
 
 /**
- * A name is free when nobody has it, or whoever had it has the same key, or is gone. Throws ALREADY_EXISTS. `node` is
- * the object of that name, if there is one.
+ * Throws ALREADY_EXISTS unless the name is unused, belongs to the same key, or belongs to a machine that is no longer
+ * alive. `node` is the Node with that name, if one exists.
  */
 export function checkFree(
   { role, name, publicKey }: JoinRequest,

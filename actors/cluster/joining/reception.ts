@@ -1,19 +1,19 @@
-// How one of several hosts that could answer is asked: all are asked who is there, and the first that answers is the
-// one that acts. So a host that stands still is never waited for, and no two act on one question. Who just sends the
-// question, as with a NATS tool, is answered by any one of them.
+// Sends a request to exactly one of several hosts. The client first pings all hosts, then addresses the request to the
+// first that replies. It therefore never waits for a stalled host, and no request is handled twice. An unaddressed
+// request, such as one from the NATS CLI, goes to any one host through a queue group.
 import { answerOf, decode, encode } from '../../../messaging/envelope.ts';
 import type { Bus, Message, Subscription } from '../../../messaging/ports.ts';
 
 const GROUP = 'q';
 
 interface Addressed {
-  /** Asks for names only. */
+  /** Marks a ping, to which each host replies with its name. */
   readonly who?: boolean;
-  /** The host that is to act. */
+  /** Name of the host that must handle the request. */
   readonly to?: string;
 }
 
-/** Acts on questions that are for this host, or for anybody. */
+/** Handles requests that are addressed to this host or unaddressed. */
 export function receive(
   bus: Bus,
   subject: string,
@@ -41,14 +41,17 @@ export function receive(
   };
 }
 
-/** Errors: `UNAVAILABLE` and `TIMEOUT`, after which it may be asked again; what the host refuses. */
+/**
+ * Sends a request to the first host that replies to a ping. Errors: `UNAVAILABLE` and `TIMEOUT`, which can be retried,
+ * and any error that the host returns.
+ */
 export async function askOne(bus: Bus, subject: string, body: object, timeoutMs: number): Promise<unknown> {
   const there = await bus.request(subject, encode({ who: true }), { timeoutMs });
   const { host: to } = answerOf(there) as { host: string };
   return answerOf(await bus.request(subject, encode({ ...body, to }), { timeoutMs }));
 }
 
-/** What is none is for whoever acts to refuse. */
+/** Treats a malformed body as unaddressed, so that the handler rejects it. */
 function addressOf({ data }: Message): Addressed {
   try {
     return (decode(data) ?? {}) as Addressed;

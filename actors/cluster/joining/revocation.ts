@@ -1,5 +1,5 @@
-// Whose credentials are not good any more: public keys, each with the time up to which what was signed for it is void.
-// One record, from which the servers' list is made anew each time. Pure.
+// The revocation list: public keys, each with the time up to which its credentials are revoked. It is stored as one
+// record, from which the NATS servers' list is rebuilt on every change. Pure.
 import type { ActorId } from '../../../messaging/identity.ts';
 import { timestamp } from '../../../schemas/time.ts';
 import { keptRecord } from '../../kernel/store/kept.ts';
@@ -10,9 +10,9 @@ export interface Revoked {
   readonly role: string;
   readonly name: string;
   readonly publicKey: string;
-  /** Epoch seconds: what was signed then or before is void. */
+  /** Epoch seconds. Credentials signed at or before this time are revoked. */
   readonly upTo: number;
-  /** Epoch milliseconds: from then on what was signed has ended anyway. */
+  /** Epoch milliseconds at which the credential expires, after which the entry can be dropped. */
   readonly until: number;
 }
 
@@ -25,13 +25,13 @@ export function revokedIn(record: ActorRecord | undefined): readonly Revoked[] {
   return ((record?.object.spec as { users?: readonly Revoked[] } | undefined)?.users ?? []) as Revoked[];
 }
 
-/** The record with one more; those that have ended anyway are forgotten. */
+/** Returns the record with one more revocation, and without those whose credentials have expired. */
 export function withRevoked(
   record: ActorRecord | undefined,
   { role, name, publicKey, expiresAt, credentialMs }: Revocable,
   now: number,
 ): ActorRecord {
-  // Another host may have signed it, whose clock is ahead.
+  // The credential may have been signed by another host whose clock is ahead.
   const upTo = Math.ceil(Math.max(now, expiresAt - credentialMs) / 1_000);
   const others = revokedIn(record).filter((one) => one.publicKey !== publicKey && one.until > now);
   const users = [...others, { role, name, publicKey, upTo, until: expiresAt }];

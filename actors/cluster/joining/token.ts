@@ -1,6 +1,5 @@
-// A token lets somebody join: a NATS user that may only ask for that, and a record of how often and until when. Here is
-// the record, and whether it still stands for anything. Pure. The record holds no secret: it is found by a part of the
-// hash of the user's public key.
+// Join token records and their validation. A token is a NATS user that may only send join requests, plus a record of
+// its use limit and expiry. The record holds no secret: its key is part of the hash of the user's public key. Pure.
 import type { ActorId } from '../../../messaging/identity.ts';
 import { TroupeError } from '../../../schemas/errors.ts';
 import { timestamp } from '../../../schemas/time.ts';
@@ -13,11 +12,11 @@ export interface TokenSpec {
   readonly role: JoinRole;
   /** Epoch milliseconds. */
   readonly expiresAt: number;
-  /** How many machines may join by it. */
+  /** Number of machines that may join with the token. */
   readonly uses: number;
-  /** How long the credentials that it leads to are good for, before they are renewed. */
+  /** Lifetime of the credentials issued for the token. Members renew them before they expire. */
   readonly credentialMs: number;
-  /** Of a host: it gets the keys, and lets others join from then on. */
+  /** Host tokens only: the host receives the cluster's keys and then handles join requests too. */
   readonly signs?: boolean;
 }
 
@@ -27,7 +26,7 @@ export interface Token extends TokenSpec {
   readonly used: number;
 }
 
-/** The records of one token, and of one that has joined. */
+/** Key of a token's record. */
 export const tokenKey = (id: string): ActorId => ({ plural: 'tokens', namespace: '', name: id });
 
 export function tokenRecord(id: string, spec: TokenSpec, now: number): ActorRecord {
@@ -48,15 +47,15 @@ export function tokenOf({ object }: ActorRecord): Token {
   return { id: metadata.name, createdAt, used, ...(spec as unknown as TokenSpec) };
 }
 
-/** The record after one more has joined. */
+/** Returns the record with its use count incremented. */
 export function usedOnce(record: ActorRecord): ActorRecord {
   const { used } = tokenOf(record);
   return { ...record, object: { ...record.object, status: { used: used + 1 } } };
 }
 
 /**
- * Throws UNAUTHORIZED, saying what is wrong with it, unless somebody may join by it as this; `again`: somebody who has
- * joined by it already, and whose use is counted.
+ * Throws UNAUTHORIZED, with the reason, unless the token permits a join in this role. `isRetry` marks a retry by a
+ * machine whose use has already been counted.
  */
 export function checkToken(token: Token | undefined, role: string, now: number, again = false): Token {
   const refuse = (why: string) => new TroupeError('UNAUTHORIZED', `the token ${why}: ask for a new one`);

@@ -1,5 +1,5 @@
-// Where administrators have tokens signed and credentials revoked: served by every host that has the keys, so that it
-// works from any machine and for as long as one such host lives. NATS lets neither nodes nor tokens speak here.
+// Handles administrators' requests to sign tokens and revoke credentials. It runs on every signing host, so it works
+// from any machine while one such host is up. NATS permissions deny these subjects to nodes and tokens.
 import { asTroupeError, decode, encode, respondError } from '../../../messaging/envelope.ts';
 import type { Message, Subscription } from '../../../messaging/ports.ts';
 import { parseTrust } from '../../../messaging/subjects.ts';
@@ -12,13 +12,13 @@ import { receive } from './reception.ts';
 import { tokenKey, tokenRecord } from './token.ts';
 import { makeVoid } from './voiding.ts';
 
-/** What who asks for a token is given. */
+/** Reply to a token request. */
 export interface SignedToken {
   readonly jwt: string;
   readonly servers: readonly string[];
 }
 
-/** What becomes of a credential that is revoked. */
+/** Reply to a revocation request: the NATS servers that applied it. */
 export interface RevokedAt {
   readonly servers: readonly string[];
 }
@@ -60,13 +60,13 @@ export class TrustDesk {
       await writeKept(bucket, tokenKey(id), tokenRecord(id, spec, clock.now()), 0);
       trace.log('info', 'created a join token', { token: id, role: spec.role });
     } catch (error) {
-      // Whoever asks again, since the answer was lost, has the same id, which is made from its key.
+      // A retry after a lost reply has the same ID, since the ID is derived from the public key.
       if (!hasCode(error, 'STALE_REVISION')) throw error;
     }
     return { jwt, servers };
   }
 
-  /** The JWT is of no use without the credential's record, which the administrator stores. */
+  /** The JWT is useless without the credential's record, which the administrator stores. */
   private async user(asked: unknown): Promise<SignedToken> {
     const { sign, servers } = this.options;
     const { id, publicKey, expiresAt } = (asked ?? {}) as Partial<Credential>;
@@ -83,7 +83,10 @@ export class TrustDesk {
     return { servers: await makeVoid(this.options, user) };
   }
 
-  /** The list first, then the servers, then the record by which it could renew: each step can be asked for again. */
+  /**
+   * Updates the revocation list, then the servers, then deletes the member record that allows renewal. Each step is
+   * safe to retry.
+   */
   private async revoke(asked: unknown): Promise<RevokedAt> {
     const { bucket, trace } = this.options;
     const { role, name } = (asked ?? {}) as Partial<Record<'role' | 'name', string>>;

@@ -1,10 +1,10 @@
-// Takes a credential back: first on the cluster's list of those that are void, then at every NATS server. What fails
-// midway can be asked for again.
+// Revokes a credential: first in the cluster's revocation list, then on every NATS server. A revocation that fails
+// midway can be retried.
 import type { Bucket, Clock } from '../../../messaging/ports.ts';
 import { changeKept } from '../../kernel/store/kept.ts';
 import { type Revocable, type Revoked, revokedIn, revokedKey, withRevoked } from './revocation.ts';
 
-/** Tells every NATS server whose credentials are void; resolves to the names of those that heard. */
+/** Sends the revocation list to every NATS server. Resolves to the names of the servers that acknowledged it. */
 export type Spread = (revoked: readonly Revoked[]) => Promise<readonly string[]>;
 
 export interface Voiding {
@@ -13,7 +13,7 @@ export interface Voiding {
   readonly spread: Spread;
 }
 
-/** Resolves to the names of the servers that know it. */
+/** Resolves to the names of the servers that applied the revocation. */
 export async function makeVoid(
   { bucket, clock, spread }: Voiding,
   member: Revocable,
