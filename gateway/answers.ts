@@ -1,5 +1,5 @@
-// How answers are written: JSON, compressed when it is long and the client can read that; plain text; and what comes
-// little by little. Errors are Kubernetes' Status. Nobody's slowness fills this process.
+// Writes HTTP responses: JSON (gzipped if it is large and the client accepts that), plain text and streams. Errors are
+// written as a Kubernetes Status. Buffering is bounded, so a slow client cannot exhaust memory.
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
 import { statusOf } from '../messaging/envelope.ts';
@@ -13,7 +13,7 @@ export type Answer = ValueAnswer | TextAnswer | LiveAnswer | OwnAnswer;
 export interface ValueAnswer {
   /** Default 200. */
   readonly status?: number;
-  /** An object of the API, shown as JSON. */
+  /** An API object, serialized as JSON. */
   readonly value: unknown;
   /** Sent instead of `value`. */
   readonly json?: Buffer;
@@ -30,23 +30,26 @@ export interface TextAnswer {
   readonly type?: string;
 }
 
-/** An answer that goes on. */
+/** A response whose body is streamed. */
 export interface LiveAnswer {
   readonly type: string;
-  /** Resolves when the answer is at its end. What it throws breaks the answer off. */
+  /** Resolves when the body is complete. If it throws, the response is aborted. */
   live(outlet: Outlet): Promise<void>;
 }
 
-/** An answer that writes itself, from its head on. */
+/** A response that writes its own status, headers and body. */
 export interface OwnAnswer {
   own(response: ServerResponse): Promise<void>;
 }
 
-/** Where a live answer goes. Both throw `STREAM_BROKEN` when nobody reads any more. */
+/**
+ * The destination of a streamed body. Both methods throw `STREAM_BROKEN` once the client has disconnected or stopped
+ * reading.
+ */
 export interface Outlet {
-  /** Resolves when there is room for more. */
+  /** Applies backpressure: resolves when the buffer has room for more. */
   send(chunk: string | Uint8Array): Promise<void>;
-  /** For what cannot be held back: who lags too far behind is let go. */
+  /** For sources that cannot be paused. A client that lags too far behind is disconnected. */
   push(chunk: string | Uint8Array): void;
 }
 
@@ -58,12 +61,12 @@ export interface Written {
 }
 
 const compressed = promisify(gzip);
-/** So much is written before it is looked whether somebody reads. */
+/** The number of bytes written between backpressure checks. */
 const CHUNK_BYTES = 256 * 1_024;
-/** A body up to this size fits in the socket's buffer, and leaves with its headers in one write. */
+/** A body up to this size fits in the socket's buffer, and is sent with its headers in one write. */
 const SMALL_BYTES = 16 * 1_024;
 
-/** Errors: `STREAM_BROKEN` when the client has gone or does not read. */
+/** Errors: `STREAM_BROKEN` if the client has disconnected or is not reading. */
 export async function write(answer: Answer, to: Written): Promise<void> {
   const { response } = to;
   if ('own' in answer) return answer.own(response);
@@ -102,11 +105,11 @@ async function writeValue(answer: ValueAnswer, to: Written): Promise<void> {
   response.end();
 }
 
-/** Any error as an answer. Faults of Troupe itself are told in the log, and here only that there was one. */
+/** Converts any error to a Status response. The details of an unexpected error go only to the log. */
 export function refusalOf(error: unknown): ValueAnswer {
   const told = error instanceof TroupeError ? error : new TroupeError('INTERNAL', 'Internal error occurred');
   const { message = '', ...rest } = statusOf(told);
-  // Whoever asks over HTTP knows nothing of subjects.
+  // NATS subjects mean nothing to an HTTP client, so the subject in a message is replaced.
   const cause = told.code === 'TOO_LARGE' ? 'the object is too large:' : 'the cluster is not responding:';
   const status = { ...rest, message: message.replace(/^troupe\.\S+:/, cause) };
   const seconds = Number(status.details?.retryAfterSeconds);
@@ -117,7 +120,9 @@ export function refusalOf(error: unknown): ValueAnswer {
   };
 }
 
-/** As RFC 7234 has it, with the code that kubectl shows; nothing in it can end the header. */
+/**
+ * Formats an RFC 7234 Warning header with code 299, which kubectl prints. Removes characters that could end the header.
+ */
 function warningOf(text: string): string {
   const plain = text.replace(/[^\x20-\x7e]+/g, ' ').slice(0, 1_024);
   return `299 - "${plain.replace(/["\\]/g, '\\$&')}"`;
@@ -139,7 +144,7 @@ function outletOf({ response, clock, limits }: Written): Outlet {
   };
 }
 
-/** Resolves when there is room, or nobody is there any more; the next write tells which. */
+/** Resolves when the buffer drains or the connection closes. After a close, the next write throws. */
 function drained(response: ServerResponse, clock: Clock, withinMs: number): Promise<void> {
   return new Promise((resolve, reject) => {
     const rest = () => {

@@ -1,5 +1,5 @@
-// Derives what a request must be authorized for from its method and URL, before it is routed. Every user may get
-// `/api/*` as a non-resource URL, so a path that the router could read differently is refused.
+// Derives the authorization attributes of a request from its method and URL, before it is routed. Every user may get
+// `/api/*` as a non-resource URL, so a path that the router could parse differently is rejected.
 import { type Attributes, selectedName, withOwnNamespace } from '../schemas/access/attributes.ts';
 import { TroupeError } from '../schemas/errors.ts';
 
@@ -24,7 +24,7 @@ export function attributesOf(method: string, path: string, query: URLSearchParam
   const words = root === 'api' || root === 'apis' ? rest.slice(1) : [];
   const isOwnPart = words.length === 3 && ['status', 'finalize'].includes(words[2]!);
   const namespace = words[0] === 'namespaces' && words.length > 2 && !isOwnPart ? words.splice(0, 2)[1] : '';
-  // What follows a subresource is a path on the target of a proxy.
+  // The segments after a subresource are a path on the proxy's target.
   const [resource, name, subresource, ...tail] = words;
   const isAmbiguous =
     !/^\/[^#]*$/.test(path) ||

@@ -1,5 +1,5 @@
-// One request, from its head to the end of its answer. Whatever goes wrong becomes an answer while one can still be
-// given, and otherwise ends the connection; nothing of it reaches the process.
+// Handles one HTTP request from its headers to the end of its response. An error becomes a Status response if no
+// headers were sent yet, and otherwise closes the connection. No error escapes to the process.
 
 import type { Client } from '../messaging/client/index.ts';
 import { anyOf } from '../messaging/client/signals.ts';
@@ -18,7 +18,7 @@ export interface ExchangeWorld {
   readonly clock: Clock;
   readonly trace: Trace;
   readonly limits: GatewayLimits;
-  /** Aborted when the gateway ends. */
+  /** Aborted when the gateway shuts down. */
   readonly ending: AbortSignal;
 }
 
@@ -47,7 +47,7 @@ export async function exchange(
     note(trace, request, error);
     if (response.headersSent || response.destroyed) response.destroy();
     else {
-      // What has not been read of the request would be taken for the next one.
+      // The unread part of the request would be parsed as the next request.
       if (!request.complete) response.setHeader('Connection', 'close');
       await write(refusalOf(error), to).catch(() => response.destroy());
     }

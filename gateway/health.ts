@@ -1,5 +1,5 @@
-// The health endpoints, in kube-apiserver's format. `/livez` and `/healthz` say that the process serves HTTPS.
-// `/readyz` also says that it can serve a consistent read.
+// The health endpoints, in kube-apiserver's format. `/livez` and `/healthz` report that the process serves HTTPS.
+// `/readyz` also reports that it can serve a consistent read.
 import { ACCESS_VERB, READINESS_MS, type Readiness } from '../messaging/access.ts';
 import type { Client } from '../messaging/client/index.ts';
 import { answerOf } from '../messaging/envelope.ts';
@@ -39,7 +39,7 @@ async function probe({ door }: Client): Promise<Checks> {
   return { ...LIVE, nats: bus.status === 'connected', host: readiness !== undefined, quorum, view };
 }
 
-/** With `only`, the result of that check. Errors: `NOT_FOUND` if there is no such check. */
+/** With `only`, responds with the result of that one check. Errors: `NOT_FOUND` if there is no such check. */
 export function healthAnswer(
   name: string,
   checks: Checks,

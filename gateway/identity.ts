@@ -1,4 +1,4 @@
-// The credentials of a request: a client certificate from the cluster's authority, or else a bearer token.
+// Reads the credentials of a request: a client certificate issued by the cluster's CA, or else a bearer token.
 import type { AccessCheck } from '../messaging/access.ts';
 import { AUTHENTICATED, type UserInfo } from '../schemas/access/user.ts';
 import { TroupeError } from '../schemas/errors.ts';
@@ -7,7 +7,7 @@ import type { IncomingMessage, TLSSocket } from './server.ts';
 /** Parsing a certificate is expensive, so it is done once per connection. */
 const users = new WeakMap<TLSSocket, UserInfo | undefined>();
 
-/** A token is not verified yet. Errors: `UNAUTHORIZED` if there are no credentials. */
+/** Does not verify a token. Errors: `UNAUTHORIZED` if there are no credentials. */
 export function credentialsOf(request: IncomingMessage): Pick<AccessCheck, 'user' | 'token'> {
   const socket = request.socket as TLSSocket;
   if (!users.has(socket)) users.set(socket, certifiedUser(socket));

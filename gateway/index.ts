@@ -1,6 +1,5 @@
-// The gateway: Kubernetes' API over HTTPS, so that kubectl and whatever else speaks it works with a cluster. It stores
-// nothing and decides nothing: each request becomes one or a few of the cluster's own door, and anybody may run as
-// many gateways as they like.
+// The gateway serves the Kubernetes API over HTTPS, for kubectl and other Kubernetes clients. It is stateless: it
+// translates each request into one or a few requests to the cluster's NATS API, so any number of gateways can run.
 import type { Client } from '../messaging/client/index.ts';
 import { sharedEnding } from '../messaging/ending.ts';
 import type { Clock, Random, Trace } from '../messaging/ports.ts';
@@ -17,10 +16,10 @@ export { ADMINISTRATORS } from '../schemas/access/user.ts';
 export type { Tls } from './server.ts';
 
 export interface GatewayOptions {
-  /** Stays the caller's. */
+  /** Owned by the caller. The gateway does not close it. */
   readonly client: Client;
   readonly address: string;
-  /** 0: any that is free. */
+  /** 0 picks a free port. */
   readonly port: number;
   readonly tls: Tls;
   readonly clock: Clock;
@@ -34,14 +33,14 @@ export interface Gateway {
   /** `https://127.0.0.1:6443` */
   readonly url: string;
   readonly port: number;
-  /** Proves itself with another certificate from now on. */
+  /** Replaces the certificates used for new connections. */
   renew(tls: Tls): void;
   /** Ends watches and streams, and closes every connection. */
   close(): Promise<void>;
 }
 
 /**
- * Resolves when it listens. Errors: `SETUP` when it cannot.
+ * Resolves when the gateway is listening. Errors: `SETUP` if it cannot listen.
  *
  * @example
  * const gateway = await startGateway({ client, address: '127.0.0.1', port: 6443, tls, clock, random, trace });

@@ -3,28 +3,32 @@ import { MAX_BODY_BYTES } from './bodies/decode.ts';
 
 export const GATEWAY_LIMITS = {
   bodyBytes: MAX_BODY_BYTES,
-  /** All headers of a request; a command for a container comes in its path. */
+  /** The total size of a request's headers. An exec command is part of the URL, so it counts too. */
   headerBytes: 64 * 1_024,
-  /** A client that needs longer to say what it wants holds a connection for nothing. */
+  /** The time to receive the headers, so that a slow client cannot hold a connection open. */
   headersMs: 10_000,
   requestMs: 30_000,
-  /** Between two requests of a connection: clients keep theirs for a minute and a half. */
+  /** The idle time between two requests on a connection. Clients keep idle connections for 90 seconds. */
   idleMs: 100_000,
-  /** The system asks a connection on which nothing comes for so long whether anybody is there. */
+  /** The idle time before TCP keepalive probes start. */
   quietMs: 30_000,
-  /** Connections at a time. */
+  /** The maximum number of concurrent connections. */
   connections: 2_048,
-  /** Answers from this size on are compressed for who can read that. */
+  /** Responses of at least this size are compressed if the client accepts gzip. */
   compressBytes: 128 * 1_024,
-  /** Who takes nothing of an answer for so long has gone. */
+  /** A client that reads nothing of a response for this long is disconnected. */
   unreadMs: 30_000,
-  /** Changes that a watcher has not read; one that lags further behind is let go, and resumes where it was. */
+  /**
+   * The unread events buffered for a watch. A client that lags further behind is disconnected, and resumes its watch.
+   */
   unreadBytes: 8 * 1_024 * 1_024,
-  /** A watch without a time of its own ends after this, or up to twice as long: so load spreads anew over gateways. */
+  /**
+   * A watch without `timeoutSeconds` ends after one to two times this duration, which rebalances load across gateways.
+   */
   watchMs: 1_800_000,
-  /** Answers under way when the gateway ends have so long. */
+  /** The grace period for in-flight responses when the gateway shuts down. */
   endMs: 2_000,
-  /** Objects of a collection that are deleted at a time. */
+  /** The number of concurrent deletions in a deletecollection. */
   deletionsAtOnce: 20,
 } as const;
 

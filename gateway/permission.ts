@@ -1,5 +1,5 @@
-// Authenticates and authorizes the gateway's clients. A host decides, in one round trip. An administrator's certificate
-// needs none.
+// Authenticates and authorizes the gateway's clients. A host makes the decision in one round trip, which is skipped for
+// an administrator's certificate.
 import {
   ACCESS_VERB,
   type AccessCheck,
@@ -22,7 +22,7 @@ const PUBLIC = /^\/(healthz|livez|readyz)\/?$/;
 export interface Caller {
   /** Undefined for a public path. */
   readonly who: UserInfo | undefined;
-  /** Attributes its writes to the user. It does not authorize them again. */
+  /** A client that attributes its writes to the user. It does not authorize them again. */
   readonly client: Client;
   /** Must be called when the request has ended. */
   release?(): void;

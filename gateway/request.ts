@@ -1,4 +1,4 @@
-// A request as those see it who answer it: what is asked, by whom, its body bounded and decoded.
+// The request that route handlers receive: its method, path and user, and its size-limited, decoded body.
 
 import type { Client } from '../messaging/client/index.ts';
 import type { Clock } from '../messaging/ports.ts';
@@ -12,14 +12,17 @@ export interface Asked {
   readonly path: string;
   readonly query: URLSearchParams;
   readonly headers: IncomingMessage['headers'];
-  /** Undefined only where anybody may ask. */
+  /** Undefined only for public paths. */
   readonly who: UserInfo | undefined;
-  /** Attributes writes to `who`. */
+  /** A client that attributes its writes to the user. */
   readonly client: Client;
-  /** Aborted when whoever asks has gone, or the gateway ends. */
+  /** Aborted when the client disconnects or the gateway shuts down. */
   readonly signal: AbortSignal;
   readonly clock: Clock;
-  /** Undefined when there is none; can be read once. Errors: `BAD_REQUEST`, `TOO_LARGE`, `UNSUPPORTED_MEDIA`. */
+  /**
+   * Resolves to undefined if there is no body. Can be read only once. Errors: `BAD_REQUEST`, `TOO_LARGE`,
+   * `UNSUPPORTED_MEDIA`.
+   */
   body(): Promise<unknown>;
 }
 
@@ -30,7 +33,7 @@ export interface AskedBy {
   /** Called on first use. */
   readonly signal: () => AbortSignal;
   readonly clock: Clock;
-  /** Bound on the body. */
+  /** The maximum size of the body. */
   readonly bodyBytes: number;
 }
 

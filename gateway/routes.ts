@@ -1,5 +1,4 @@
-// Which path is answered by what. A path names words, and those who answer read them; what no route knows is not
-// there.
+// The gateway's routing table. Handlers receive the path parameters, and an unknown path is a 404.
 
 import createRouter from 'find-my-way';
 import type { Discovery } from '../messaging/client/discovery.ts';
@@ -30,14 +29,14 @@ type Route = (asked: Asked, words: Words) => Promise<Answer> | Answer;
 export type Routes = (asked: Asked) => Promise<Answer>;
 
 const METHODS = ['GET', 'POST', 'PUT', 'PATCH', 'DELETE'] as const;
-/** Of names in Kubernetes, when each of their letters is written as `%XX`. */
+/** The longest Kubernetes name, with every character percent-encoded. */
 const LONGEST_WORD = 3 * 253;
 
 export function routesOf(world: WatchWorld, aggregation: Aggregation, telemetry: GatewayTelemetry): Routes {
   const router = createRouter({ ignoreTrailingSlash: true, maxParamLength: LONGEST_WORD });
   const on = (methods: readonly (typeof METHODS)[number][], path: string, route: Route) =>
     router.on([...methods], path, () => {}, route);
-  /** The other methods would otherwise reach the route of objects, which does not know the path. */
+  /** Rejects the other methods, which would otherwise reach the generic object route and get a 404. */
   const only = (method: (typeof METHODS)[number], path: string, route: Route) => {
     on([method], path, route);
     on(
@@ -111,7 +110,7 @@ async function discovered(kinds: Discovery): Promise<Kind[]> {
   return (await kinds.refresh()).all.filter((kind) => !SERVED_KINDS.includes(kind));
 }
 
-/** Its address changes with its content, so that clients may keep it. */
+/** A document's URL changes with its content, so clients can cache it. */
 async function documentAnswer(
   kinds: Discovery,
   groupVersion: string,
@@ -125,7 +124,7 @@ async function documentAnswer(
   return { value, headers };
 }
 
-/** Objects with and without a namespace, their collections and their parts. */
+/** The paths of collections, objects and subresources, with and without a namespace. */
 function pathsBelow(base: string): string[] {
   const one = ['/:plural', '/:plural/:name', '/:plural/:name/:part'];
   return [...one.map((path) => base + path), ...one.map((path) => `${base}/namespaces/:namespace${path}`)];

@@ -1,5 +1,5 @@
-// The HTTPS side of the gateway: sockets, their limits, and an end in good order. It knows nothing of what is asked.
-// HTTP/1.1 only: clients that are offered HTTP/2 use it, and then cannot change to WebSockets.
+// The gateway's HTTPS server: sockets, their limits and graceful shutdown. It does not interpret requests. It offers
+// only HTTP/1.1, because clients that are offered HTTP/2 use it and then cannot upgrade to WebSockets.
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
@@ -11,7 +11,7 @@ import type { GatewayLimits } from './limits.ts';
 
 export type { Duplex, IncomingMessage, ServerResponse, TLSSocket };
 
-/** What the server proves itself with, and who vouches for its clients; all PEM. */
+/** The server's certificate and key, and the CA for client certificates, all in PEM format. */
 export interface Tls {
   readonly certificate: string;
   readonly key: string;
@@ -22,31 +22,31 @@ export interface Tls {
 
 export interface ServerOptions {
   readonly address: string;
-  /** 0: any that is free. */
+  /** 0 picks a free port. */
   readonly port: number;
   readonly tls: Tls;
   readonly clock: Clock;
   readonly trace: Trace;
   readonly limits: GatewayLimits;
   readonly onRequest: (request: IncomingMessage, response: ServerResponse) => void;
-  /** The socket is the receiver's to end. */
+  /** The handler must close the socket. */
   readonly onUpgrade: (request: IncomingMessage, socket: Duplex, head: Buffer) => void;
 }
 
 export interface HttpsServer {
   readonly port: number;
-  /** For connections from now on. */
+  /** Replaces the certificates used for new connections. */
   renew(tls: Tls): void;
-  /** Takes nothing new; what is under way has a moment, then every socket is closed. */
+  /** Waits briefly for in-flight responses, then stops listening and closes every socket. */
   close(): Promise<void>;
 }
 
-/** Errors: `SETUP` when it cannot listen there. */
+/** Errors: `SETUP` if it cannot listen on the address. */
 export async function listen(options: ServerOptions): Promise<HttpsServer> {
   const { address, port, tls, limits, trace, onRequest, onUpgrade } = options;
   const server = createServer({
     ...contextOf(tls),
-    // Who shows no certificate is told so in HTTP, where tools can show it.
+    // A client without a valid certificate is rejected over HTTP instead of TLS, so that tools can show the error.
     requestCert: true,
     rejectUnauthorized: false,
     minVersion: 'TLSv1.2',
@@ -58,7 +58,7 @@ export async function listen(options: ServerOptions): Promise<HttpsServer> {
     connectionsCheckingInterval: limits.headersMs / 2,
     keepAliveTimeout: limits.idleMs,
     noDelay: true,
-    // A log that is followed and says nothing would never find out that its reader has lost his network.
+    // Without keepalive, an idle followed log would never detect that its client has lost the network.
     keepAlive: true,
     keepAliveInitialDelay: limits.quietMs,
   });
@@ -74,7 +74,7 @@ export async function listen(options: ServerOptions): Promise<HttpsServer> {
     onRequest(request, response);
   });
   server.on('upgrade', (request, socket, head) => {
-    // Nobody may listen yet when the other side goes.
+    // The client can disconnect before the handler has added an error listener.
     socket.on('error', () => {});
     underWay.add(socket);
     onUpgrade(request, socket, head);
@@ -100,14 +100,14 @@ function bound(server: Server, address: string, port: number): Promise<void> {
     });
     server.listen({ host: address, port }, () => {
       server.removeAllListeners('error');
-      // What fails later fails on a connection, which its own listeners see to.
+      // Later errors concern single connections, which have their own listeners.
       server.on('error', () => {});
       resolve();
     });
   });
 }
 
-/** Answers that are under way. */
+/** Tracks the responses and upgraded sockets that are in flight. */
 class UnderWay {
   private readonly answers = new Set<ServerResponse | Duplex>();
   private readonly none = new AbortController();
@@ -121,7 +121,7 @@ class UnderWay {
     });
   }
 
-  /** Aborted as soon as there are none. */
+  /** Returns a signal that is aborted as soon as nothing is in flight. */
   ended(): AbortSignal {
     this.isLast = true;
     this.look();
@@ -139,7 +139,7 @@ async function end(
   underWay: UnderWay,
   { clock, limits }: ServerOptions,
 ): Promise<void> {
-  // The server's own `close` cuts off what has been said and not yet been sent.
+  // The server's own `close` would discard data that is written but not yet sent.
   await clock.sleep(limits.endMs, underWay.ended());
   for (const socket of sockets) socket.end();
   const over = new AbortController();

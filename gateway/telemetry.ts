@@ -113,7 +113,10 @@ function targets({ headers }: Asked, names: readonly string[], pathOf: (name: st
   return { value: names.map((name) => ({ targets: [headers.host], labels: labelsOf(name) })) };
 }
 
-/** Anyone can send any path, so a resource is named only if it is built in or the request succeeded. */
+/**
+ * Derives the metric labels. Clients can send any path, so a resource is labeled only if it is built in or the request
+ * succeeded.
+ */
 function targetOf(request: IncomingMessage, code: number): Target {
   const { path, query } = partsOf(request);
   try {

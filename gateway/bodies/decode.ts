@@ -1,24 +1,22 @@
-// Bodies of requests as plain values, whatever form they came in. Whether the value is an object that may be stored is
-// not asked here.
+// Decodes request bodies of any supported media type into plain values. Does not validate them as objects.
 import { TroupeError } from '../../schemas/errors.ts';
 import { parseManifests } from '../../schemas/manifest.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
 import { isTooDeep, MAX_DEPTH } from '../../schemas/validate.ts';
 import { decodeProtobuf } from './protobuf.ts';
 
-/** Kubernetes takes no larger ones either; a single object is limited further, by what NATS carries. */
+/** The same limit as in Kubernetes. A single object is further limited by the NATS maximum payload. */
 export const MAX_BODY_BYTES = 3 * 1024 * 1024;
 
-/** Reading YAML holds up everything else here, and clients send JSON: the rest is what people write by hand. */
+/** Parsing YAML blocks the event loop. Clients send JSON, so real YAML bodies are handwritten and small. */
 const MAX_YAML_BYTES = 128 * 1024;
 
 const PROTOBUF = 'application/vnd.kubernetes.protobuf';
 
 /**
- * What a body says: JSON, YAML or Kubernetes' Protocol Buffers, the patches in JSON and YAML among them. JSON when no
- * type is given.
+ * Decodes a body in JSON, YAML or Kubernetes' Protocol Buffers, including JSON and YAML patches. The default is JSON.
  *
- * Errors: `BAD_REQUEST` for what cannot be read, `TOO_LARGE`, `UNSUPPORTED_MEDIA` for any other type.
+ * Errors: `BAD_REQUEST` for a malformed body, `TOO_LARGE`, `UNSUPPORTED_MEDIA` for any other media type.
  *
  * @example
  * decodeBody(Buffer.from('{"kind":"Pod"}'), 'application/json; charset=utf-8'); // { kind: 'Pod' }
@@ -49,12 +47,12 @@ function fromJson(bytes: Uint8Array): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    // The reason quotes the text, which may be a Secret's.
+    // The parser's error quotes the text, which may contain a Secret.
     throw refusal('it is not JSON');
   }
 }
 
-/** kubectl sends JSON as YAML, and JSON is read much faster as what it is. */
+/** kubectl sends JSON with a YAML media type, and the JSON parser is much faster. */
 function fromYaml(bytes: Uint8Array): unknown {
   const text = textOf(bytes);
   if (text.startsWith('{')) {

@@ -1,7 +1,6 @@
-// Kubernetes' Protocol Buffers as the objects that JSON would have given. kubectl sends them from 1.32 on and does not
-// fall back to JSON. Nothing is dropped in silence: a field that no table knows is an error, where protobufjs' own
-// decoder would pass over it; from that library comes the reader of single values. Messages nest only as deep as the
-// tables do.
+// Decodes Kubernetes' Protocol Buffers into the same objects as the JSON encoding. kubectl 1.32 and later sends them
+// and does not fall back to JSON. An unknown field is an error. protobufjs' decoder would skip it silently, so only
+// that library's reader of single values is used. The message tables bound the nesting depth.
 import protobuf from 'protobufjs/minimal.js';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type Field, type Messages, messagesOf, SHARED } from '../../schemas/protobuf/messages.ts';
@@ -9,7 +8,7 @@ import { WORDS } from './words.ts';
 
 type Values = Record<string, unknown>;
 
-/** `k8s` and a zero byte stand before every body. */
+/** Every body starts with `k8s` and a zero byte. */
 const MAGIC = Buffer.from('k8s\0');
 const VARINT = 0;
 const LENGTH_DELIMITED = 2;
@@ -19,10 +18,9 @@ const EMPTY = Buffer.alloc(0);
 const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
 /**
- * The object in a body of type `application/vnd.kubernetes.protobuf`.
+ * Decodes a body of type `application/vnd.kubernetes.protobuf`.
  *
- * Errors: `BAD_REQUEST` for what is no such body or has fields that are not known here; `UNSUPPORTED` for a kind that
- * has no table.
+ * Errors: `BAD_REQUEST` for a malformed body or an unknown field; `UNSUPPORTED` for a kind that has no message table.
  */
 export function decodeProtobuf(bytes: Uint8Array): Values {
   const body = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -33,7 +31,7 @@ export function decodeProtobuf(bytes: Uint8Array): Values {
   } catch (cause) {
     // A SyntaxError quotes the text, which may be a Secret.
     if ((cause as Error).name === 'SyntaxError') throw refusal('an embedded object is not JSON');
-    // The reader throws a RangeError where a value is longer than what is left, the text decoder a TypeError.
+    // The reader throws a RangeError for a truncated value, and the text decoder throws a TypeError.
     throw cause instanceof TroupeError ? cause : refusal((cause as Error).message, cause);
   }
 }
@@ -73,7 +71,7 @@ function put(values: Values, { name, many, keepsEmpty }: Field, value: unknown):
   } else if (many === 'map') {
     const [key, entry] = value as [string, unknown];
     values[name] ??= {};
-    // Not an assignment: the key may be `__proto__`.
+    // A plain assignment is unsafe, because the key may be `__proto__`.
     Object.defineProperty(values[name], key, {
       value: entry,
       enumerable: true,
@@ -104,7 +102,7 @@ function contentAt(
   return contentOf(bytes, type, messages);
 }
 
-/** What has a length: text, bytes, or a message. */
+/** Decodes a length-delimited value: a string, bytes or a message. */
 function contentOf(bytes: Buffer, type: string, messages: Messages): unknown {
   if (type === 'string') return text.decode(bytes);
   if (type === 'bytes') return bytes.toString('base64');
@@ -122,7 +120,7 @@ function numberOf(reader: protobuf.Reader, type: string, path: string): number |
   return value;
 }
 
-/** An entry of a map is a message of its own: field 1 is the key, 2 the value; both may be left out when empty. */
+/** A map entry is a message: field 1 is the key and field 2 the value. Either may be omitted when empty. */
 function entryOf(bytes: Buffer, type: string, messages: Messages, path: string): [string, unknown] {
   const reader = protobuf.Reader.create(bytes);
   let key: Uint8Array = EMPTY;

@@ -1,13 +1,13 @@
-// Messages that JSON writes as a single word or list: times, amounts, ports by number or name.
+// Converts the protobuf messages that have a special JSON form, such as Time, Quantity and IntOrString.
 import type { Untyped } from '../../schemas/any.ts';
 import { preciseTimestamp, timestamp } from '../../schemas/time.ts';
 
 type Values = Readonly<Record<string, Untyped>>;
 
-/** The first second of the year 1 and of the year 10000: what RFC 3339 can say. */
+/** The range of RFC 3339, in Unix seconds: from the start of year 1 to the start of year 10000. */
 const YEARS = { from: -62_135_596_800, to: 253_402_300_800 };
 
-/** By the name of the message. Undefined: there is no value, as for a time that was never set. */
+/** Converters by message name. A converter returns undefined if there is no value, as for an unset time. */
 export const WORDS: Readonly<Record<string, (values: Values) => unknown>> = {
   Time: ({ seconds }) => (seconds === undefined ? undefined : timestamp(millisecondsOf(seconds))),
   MicroTime: ({ seconds, nanos = 0 }) => {

@@ -1,10 +1,10 @@
-// Discovery: which groups, versions and resources there are, in the form that a client asks for. Newer clients read it
-// all in two answers and cache those for hours; older ones ask for each version. Pure.
+// Pure functions that build the discovery documents of groups, versions and resources, in the format that the client
+// requests. Newer clients read two aggregated documents and cache them for hours. Older clients request each version.
 import { VERSION } from '../../schemas/version.ts';
 import type { ValueAnswer } from '../answers.ts';
 import type { Resource, Resources } from './resources.ts';
 
-/** The version of Kubernetes whose API this is like: clients compare it with their own. */
+/** The Kubernetes version that this API follows. Clients compare it with their own. */
 const KUBERNETES = { major: '1', minor: '33' };
 
 export function versionDocument(): object {
@@ -20,7 +20,7 @@ export function versionDocument(): object {
   };
 }
 
-/** `/api` or `/apis`. */
+/** The response for `/api` or `/apis`. */
 export function groupsAnswer(served: Resources, isCore: boolean, accept: string | undefined): ValueAnswer {
   const form = aggregatedForm(accept);
   const shown = [...served.keys()].filter((groupVersion) => isCore === !groupVersion.includes('/'));
@@ -42,7 +42,7 @@ export function groupsAnswer(served: Resources, isCore: boolean, accept: string 
   return { value: { kind: 'APIGroupList', apiVersion: 'v1', groups } };
 }
 
-/** `/apis/<group>`; undefined when there is none. */
+/** The document for `/apis/<group>`; undefined for an unknown group. */
 export function groupDocument(served: Resources, name: string): object | undefined {
   const versions = [...served.keys()]
     .filter((groupVersion) => groupVersion.startsWith(`${name}/`))
@@ -52,13 +52,13 @@ export function groupDocument(served: Resources, name: string): object | undefin
   return { kind: 'APIGroup', apiVersion: 'v1', name, versions, preferredVersion: versions[0] };
 }
 
-/** `/api/v1` or `/apis/<group>/<version>`; undefined when there is none. */
+/** The document for `/api/v1` or `/apis/<group>/<version>`; undefined for an unknown version. */
 export function resourcesDocument(served: Resources, groupVersion: string): object | undefined {
   const resources = served.get(groupVersion);
   return resources && { kind: 'APIResourceList', apiVersion: 'v1', groupVersion, resources };
 }
 
-/** The version of the aggregated form that the client reads, the one it prefers. */
+/** The client's preferred version of aggregated discovery, if it accepts one. */
 function aggregatedForm(accept = ''): string | undefined {
   const asked = accept.split(',').find((type) => type.includes('as=APIGroupDiscoveryList'));
   return asked && /;\s*v=(v2|v2beta1)\b/.exec(asked)?.[1];

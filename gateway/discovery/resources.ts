@@ -1,5 +1,5 @@
-// What the API consists of: the kinds of the cluster, what beside them can be asked of them, and the reviews and
-// metrics that no object stands for. One table, from which every form of discovery is made.
+// The table of API resources from which all discovery documents are built: the cluster's kinds, their subresources, and
+// the reviews and metrics, which have no stored objects.
 
 import { sha256 } from '../../messaging/system/digest.ts';
 import { REVIEWS } from '../../schemas/access/reviews.ts';
@@ -11,12 +11,12 @@ import { hasDeleteCollection } from '../objects/target.ts';
 
 /** As in Kubernetes' `APIResourceList`. */
 export interface Resource {
-  /** `pods`, or `pods/eviction` of what belongs to them. */
+  /** `pods`, or `pods/eviction` for a subresource. */
   readonly name: string;
   readonly singularName: string;
   readonly namespaced: boolean;
   readonly kind: string;
-  /** Of the kind, when it is of another group than the resource. */
+  /** The group of the kind, if it differs from the group of the resource. */
   readonly group?: string;
   readonly version?: string;
   readonly verbs: readonly string[];
@@ -33,7 +33,7 @@ const SCALE: Part = { kind: 'Scale', group: 'autoscaling', version: 'v1', verbs:
 const PROXY = ['create', 'delete', 'get', 'patch', 'update'];
 const STREAM = ['create', 'get'];
 
-/** What can be asked of objects beside themselves, their status and their scale. */
+/** The subresources other than `status` and `scale`, by resource. */
 const PARTS: Readonly<Record<string, Readonly<Record<string, Part>>>> = {
   serviceaccounts: {
     token: { kind: 'TokenRequest', group: 'authentication.k8s.io', version: 'v1', verbs: ['create'] },
@@ -79,7 +79,7 @@ const OTHERS: readonly (readonly [string, readonly Resource[]])[] = [
   ],
 ];
 
-/** Resources by `v1` or `apps/v1`, in the order in which clients are to prefer them. */
+/** Resources by group version, such as `v1` or `apps/v1`, in order of preference. */
 export type Resources = ReadonlyMap<string, readonly Resource[]>;
 
 export function resourcesFor(kinds: readonly Kind[]): Resources {

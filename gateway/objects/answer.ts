@@ -1,4 +1,4 @@
-// Who answers a request about objects: by its method, and by what its path names.
+// Dispatches a request for objects to its handler, by method and path.
 import type { Answer } from '../answers.ts';
 import { isWatch } from '../attributes.ts';
 import type { Asked } from '../request.ts';
@@ -23,7 +23,7 @@ export async function answerObjects(world: WatchWorld, asked: Asked, words: Word
   } else {
     if (method === 'GET')
       return isWatch(query) ? watchObjects(world, asked, target) : listObjects(client, asked, target);
-    // All namespaces together can only be read.
+    // A namespaced collection is read-only across all namespaces.
     if (target.kind.namespaced && target.id.namespace === '') throw methodNotAllowed();
     if (method === 'POST') return createObject(client, asked, target);
     if (method === 'DELETE' && hasDeleteCollection(target.kind))

@@ -1,4 +1,4 @@
-// delete and deletecollection. What they ask for stands in the body, or in the query as older clients have it.
+// The delete and deletecollection verbs. Their options are in the body or, for older clients, in the query.
 import type { Client } from '../../messaging/client/index.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import { hasCode, TroupeError } from '../../schemas/errors.ts';
@@ -20,7 +20,7 @@ export async function deleteObject(client: Client, asked: Asked, target: Target)
   const { kind, id } = target;
   const order = await orderOf(asked);
   const object = await deleted(client, id, order);
-  // A client that is told of an object waits until that one has gone.
+  // A client that receives an object instead of a Status waits until that object is removed.
   if (object.metadata.deletionTimestamp && order.options.dryRun === undefined && isStaying(object)) {
     return { value: formOf(asked, kind).one(object) };
   }
@@ -29,7 +29,7 @@ export async function deleteObject(client: Client, asked: Asked, target: Target)
   return { value: { kind: 'Status', apiVersion: 'v1', metadata: {}, status: 'Success', details } };
 }
 
-/** Deletes what a list with these selectors shows, and answers that list. */
+/** Deletes the objects that match the selectors, and responds with their list. */
 export async function deleteCollection(
   client: Client,
   asked: Asked,
@@ -44,7 +44,7 @@ export async function deleteCollection(
       const { name, namespace = '', uid } = object.metadata;
       const one = { ...order, body: { ...order.body, preconditions: { uid, ...order.body.preconditions } } };
       await deleted(client, { ...id, name, namespace }, one).catch((error: unknown) => {
-        // Another one of that name has come since, or somebody else was faster.
+        // The object was already deleted, or replaced by another with the same name.
         if (!hasCode(error, 'NOT_FOUND', 'CONFLICT')) throw error;
       });
     }
@@ -53,12 +53,12 @@ export async function deleteCollection(
   return { value: formOf(asked, kind).list({ metadata, items }) };
 }
 
-/** The deleted object, or a Status if the reply that held it was lost. */
+/** Returns the deleted object, or a Status if the reply that contained the object was lost. */
 async function deleted({ door }: Client, id: ActorId, { body, options }: Order): Promise<KubeObject> {
   return (await door.ask('delete', id, { body, options })).value as KubeObject;
 }
 
-/** It goes at once when it was given no time and nobody holds it. */
+/** An object with no grace period and no finalizers is removed immediately. */
 function isStaying({ metadata }: KubeObject): boolean {
   return (metadata.deletionGracePeriodSeconds ?? 0) > 0 || (metadata.finalizers ?? []).length > 0;
 }

@@ -1,5 +1,5 @@
-// The form in which objects are shown: as they are, as rows of a table, or their metadata alone. The client says which
-// by `Accept`; whoever cannot be served as asked gets the objects as they are, which every client reads.
+// The representation of objects in a response: complete, as Table rows, or metadata only. The client selects it with
+// `Accept`. For an unsupported representation the gateway returns complete objects, which every client can read.
 
 import { withImpliedManager } from '../../actors/kernel/api/ownership/update.ts';
 import type { WatchEvent } from '../../messaging/client/index.ts';
@@ -14,11 +14,11 @@ export interface ListOf {
 }
 
 export interface Form {
-  /** Objects are shown whole, so a host's bytes can be forwarded. */
+  /** Objects are returned unchanged, so a host's bytes can be forwarded. */
   readonly isPlain?: boolean;
   one(object: KubeObject): unknown;
   list(list: ListOf): unknown;
-  /** Of a watch; its events come in their order. */
+  /** Formats a watch event. Must be called in event order. */
   event(event: WatchEvent): unknown;
 }
 

@@ -1,4 +1,4 @@
-// metrics.k8s.io: what pods and nodes use now.
+// metrics.k8s.io: the current resource usage of pods and nodes.
 import type { Client } from '../../messaging/client/index.ts';
 import type { MetricsList } from '../../schemas/usage.ts';
 import type { ValueAnswer } from '../answers.ts';
@@ -6,7 +6,7 @@ import type { Asked } from '../request.ts';
 import { selectorsOf } from './read.ts';
 import { unserved, type Words } from './target.ts';
 
-/** Errors: `NOT_FOUND`, also for what does not run. */
+/** Errors: `NOT_FOUND`, also for a pod or node that is not running. */
 export async function answerMetrics({ door }: Client, asked: Asked, words: Words): Promise<ValueAnswer> {
   const { plural = '', namespace = '', name = '' } = words;
   if (plural !== 'pods' && (plural !== 'nodes' || namespace !== '')) throw unserved();

@@ -1,4 +1,4 @@
-// What belongs to an object and is asked for by a path of its own: its status, its scale, the eviction of a pod.
+// Handles requests for subresources, such as an object's status and scale and a pod's eviction.
 
 import { again } from '../../messaging/client/again.ts';
 import type { Client } from '../../messaging/client/index.ts';
@@ -18,7 +18,7 @@ export function answerPart(client: Client, asked: Asked, target: Target): Promis
   const { method } = asked;
   const { part, id } = target;
   if (id.plural === 'pods' && POD_PARTS.includes(part)) return answerPodPart(client, asked, target);
-  // A status request returns the whole object, so a rule for `*/status` would otherwise read Secrets.
+  // A status request returns the whole object, so without this check a rule for `*/status` would expose Secrets.
   if (part === 'status' && !hasStatusSubresource(target.kind)) throw unserved();
   if (part === 'status' && method === 'GET') return getObject(client, asked, target);
   if (part === 'status' && method === 'PATCH') return patchObject(client, asked, target);
@@ -48,7 +48,7 @@ async function replaceStatus({ door }: Client, asked: Asked, target: Target): Pr
   );
 }
 
-/** kubectl patches it; controllers replace it. */
+/** The scale subresource. kubectl patches it, and controllers replace it. */
 async function scale({ door }: Client, asked: Asked, { id }: Target): Promise<ValueAnswer> {
   const read = async () => (await door.ask('scale', id, { body: {} })).value as KubeObject;
   if (asked.method === 'GET') return { value: await read() };

@@ -1,4 +1,4 @@
-// PATCH, by the media type of its body.
+// Handles PATCH requests. The media type of the body selects the patch type.
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -10,7 +10,7 @@ import { writeOptions, written } from './write.ts';
 
 const APPLY = 'application/apply-patch+yaml';
 
-/** Errors: `CONFLICT` if the patch names another revision or UID; `UNSUPPORTED_MEDIA`. */
+/** Errors: `CONFLICT` if the patch specifies another revision or UID; `UNSUPPORTED_MEDIA`. */
 export async function patchObject({ door }: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
   const type = mediaTypeOf(asked);
   const patch = await asked.body();
@@ -24,7 +24,7 @@ export async function patchObject({ door }: Client, asked: Asked, target: Target
   return written(asked, target, await door.patch(target.id, { patch, type, options: pinned }));
 }
 
-/** Who names a revision wants it to be the object's. */
+/** Returns the patch's `resourceVersion`, which acts as a precondition. */
 function versionIn(patch: unknown): string | undefined {
   const version = (patch as Partial<KubeObject> | undefined)?.metadata?.resourceVersion;
   if (version === undefined || version === null || typeof version === 'string') return version || undefined;

@@ -1,4 +1,5 @@
-// get and list. The hosts keep the pages of a list on one snapshot; their continue tokens pass through unchanged.
+// The get and list verbs. Hosts serve the pages of a list from one snapshot, and continue tokens pass through
+// unchanged.
 
 import type { Client } from '../../messaging/client/index.ts';
 import { encode } from '../../messaging/envelope.ts';
@@ -14,7 +15,8 @@ const COMMA = Buffer.from(',');
 
 export async function getObject({ door }: Client, asked: Asked, { kind, id }: Target): Promise<ValueAnswer> {
   const resourceVersion = wholeOf(asked.query, 'resourceVersion');
-  // Here it means "not older than", which a list waits for; to the verb get it means "exactly".
+  // Over HTTP, `resourceVersion` means "not older than", but the NATS get verb reads it as "exactly". A list waits for
+  // it.
   if (resourceVersion) await door.list({ ...id, name: '' }, { resourceVersion, limit: 1 });
   const { value, warnings } = await door.ask('get', id, {
     options: resourceVersion === 0 ? { resourceVersion } : undefined,
@@ -52,7 +54,7 @@ export function listOptionsOf(query: URLSearchParams): Options {
   };
 }
 
-/** A boolean parameter; the Python client writes `True`. Errors: `BAD_REQUEST`. */
+/** Parses a boolean query parameter in any case: the Python client sends `True`. Errors: `BAD_REQUEST`. */
 export function booleanOf(query: URLSearchParams, name: string): boolean | undefined {
   const text = query.get(name);
   if (!text) return undefined;
@@ -69,7 +71,7 @@ export function selectorsOf(query: URLSearchParams): { labelSelector?: string; f
   return { labelSelector, fieldSelector };
 }
 
-/** Errors: `BAD_REQUEST`. */
+/** Parses a query parameter that is a non-negative integer. Errors: `BAD_REQUEST`. */
 export function wholeOf(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name);
   if (text === null || text === '') return undefined;

@@ -1,4 +1,4 @@
-// Objects as rows of a `meta.k8s.io/v1 Table`, which is what kubectl asks for with `get`: it prints them as they come.
+// Renders objects as rows of a `meta.k8s.io/v1 Table`, which `kubectl get` requests and prints.
 
 import { allColumnsOf } from '../../schemas/columns/columns.ts';
 import type { Kind } from '../../schemas/kinds.ts';
@@ -6,7 +6,7 @@ import type { KubeObject } from '../../schemas/object.ts';
 
 export interface TableOptions {
   readonly nowMs: number;
-  /** What stands in each row beside its cells; kubectl takes namespace and labels from there. Metadata when absent. */
+  /** The object data included in each row. kubectl reads the namespace and labels from it. Default: Metadata. */
   readonly includeObject?: 'None' | 'Metadata' | 'Object';
 }
 
@@ -18,7 +18,7 @@ export interface Table {
   readonly rows: readonly { readonly cells: readonly string[]; readonly object?: unknown }[];
 }
 
-/** The table of these objects. The metadata of their list, if there is one, is put in by who has it. */
+/** Builds the table for these objects. The caller adds the list metadata, if any. */
 export function tableOf(
   kind: Kind,
   objects: readonly KubeObject[],
@@ -37,7 +37,7 @@ export function tableOf(
       priority: wide ? 1 : 0,
     })),
     rows: objects.map((object) => ({
-      // Whole, as Kubernetes gives them; what is too long is for the client to cut.
+      // Cells are not truncated, as in Kubernetes. The client shortens long values.
       cells: columns.map(({ cell }) => cell(object, nowMs, true)),
       ...(includeObject === 'Object' && { object }),
       ...(includeObject === 'Metadata' && { object: metadataOf(object) }),

@@ -1,4 +1,4 @@
-// What a path of the API names: a kind, a namespace, an object, a part of it.
+// Resolves an API path to its target: a kind, a namespace, an object and a subresource.
 
 import type { Discovery } from '../../messaging/client/discovery.ts';
 import type { ActorId } from '../../messaging/identity.ts';
@@ -8,19 +8,19 @@ import { BUILT_IN } from '../../schemas/kinds.ts';
 
 export interface Target {
   readonly kind: Kind;
-  /** Of a collection without a name; over all namespaces without a namespace. */
+  /** An empty name means a collection. An empty namespace means all namespaces. */
   readonly id: ActorId;
-  /** `status`, `scale`, `eviction`, …; empty for the object itself. */
+  /** The subresource, such as `status`, `scale` or `eviction`; empty for the object itself. */
   readonly part: string;
 }
 
-/** The words of a path, as a route has named them. */
+/** The path parameters that the router extracted. */
 export type Words = Readonly<Record<string, string | undefined>>;
 
-/** `/namespaces/x/status` reads as a collection in the namespace. */
+/** The router parses `/namespaces/x/status` as a collection in the namespace, so these names need a special case. */
 const PARTS_OF_NAMESPACES = ['status', 'finalize'];
 
-/** Errors: `NOT_FOUND` for what is not served. */
+/** Errors: `NOT_FOUND` for a resource that is not served. */
 export async function targetOf(words: Words, kinds: Discovery): Promise<Target> {
   const { group, version, namespace = '', plural = '', name = '', part = '' } = words;
   if (PARTS_OF_NAMESPACES.includes(plural) && namespace !== '' && name === '') {
@@ -33,7 +33,7 @@ export async function targetOf(words: Words, kinds: Discovery): Promise<Target> 
   return { kind, id: { plural: kind.plural, namespace, name }, part };
 }
 
-/** kubectl's words for it: it shows those of the server. */
+/** Uses kube-apiserver's wording, because kubectl prints the server's message. */
 export function unserved(): TroupeError {
   return new TroupeError('NOT_FOUND', 'the server could not find the requested resource');
 }

@@ -1,5 +1,5 @@
-// watch: what is there, when that is asked for, and then every change, as lines of JSON. It ends when its time is
-// over, when nobody reads it, or when the cluster has been away for too long: clients then go on where they were.
+// The watch verb: streams the existing objects, if requested, and then every change, as JSON lines. A watch ends when
+// it times out, when the client stops reading, or when the cluster is unreachable for too long. Clients then resume it.
 import type { Client, ObjectList } from '../../messaging/client/index.ts';
 import type { ActorId } from '../../messaging/identity.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
@@ -13,7 +13,7 @@ import { formOf } from './form.ts';
 import { booleanOf, selectorsOf, wholeOf } from './read.ts';
 import type { Target } from './target.ts';
 
-/** Marks the BOOKMARK behind what was there when the watch began. */
+/** Marks the BOOKMARK that follows the initial events. */
 const INITIAL_END = { 'k8s.io/initial-events-end': 'true' };
 
 export interface WatchWorld {
@@ -35,7 +35,8 @@ export async function watchObjects(
   const lastsMs = seconds > 0 ? seconds * 1_000 : limits.watchMs * (1 + random.next());
   const isMarked = booleanOf(query, 'allowWatchBookmarks');
   const form = formOf(asked, kind);
-  // Fixed before the response starts: a write that follows the response headers is never missed.
+  // The start revision is fixed before the response starts, so a write that follows the response headers is never
+  // missed.
   const start = await startOf(client, id, query);
   const { resourceVersion } = start;
   return {
@@ -61,7 +62,7 @@ export async function watchObjects(
           else if (event.type !== 'BOOKMARK' || isMarked) outlet.push(lineOf(form.event(event)));
         }
       } catch (error) {
-        // An answer that has begun can tell only here what went wrong.
+        // The headers are already sent, so an error can be reported only as an event.
         if (hasCode(error, 'STREAM_BROKEN')) throw error;
         outlet.push(lineOf({ type: 'ERROR', object: refusalOf(error).value }));
       } finally {
@@ -77,7 +78,7 @@ interface Start {
   readonly resourceVersion: string;
   /** The next page of existing objects to send. */
   page?: ObjectList;
-  /** A bookmark follows the existing objects. */
+  /** Whether a bookmark follows the existing objects. */
   readonly isMarked?: boolean;
 }
 

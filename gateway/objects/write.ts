@@ -1,5 +1,4 @@
-// create and replace; what they ask for beside the object: how unknown fields are taken, and whether it is only a
-// trial.
+// The create and replace verbs, and the options of all writes: field validation, field manager and dry run.
 import type { Client } from '../../messaging/client/index.ts';
 import type { ApiAnswer } from '../../messaging/client/request.ts';
 import { HEADER } from '../../messaging/envelope.ts';
@@ -29,7 +28,7 @@ const CREATED_BY_UPDATE = [
   'services',
 ];
 
-/** Options of a write, as the door takes them. Errors: `INVALID`. */
+/** Converts the query of a write to options for the NATS API. Errors: `INVALID`. */
 export function writeOptions({ query, headers }: Asked): WriteOptions {
   const fieldValidation = query.get('fieldValidation') || 'Warn';
   if (!['Strict', 'Warn', 'Ignore'].includes(fieldValidation)) {
@@ -48,7 +47,7 @@ function managerOf(userAgent = ''): string {
   return userAgent.split('/')[0]!.slice(0, 128) || 'unknown';
 }
 
-/** Errors: `INVALID` for what is not understood, since it may have meant that nothing is to be changed. */
+/** Errors: `INVALID` for an unknown value, because the client may have intended a dry run. */
 export function isTrial(words: readonly unknown[]): boolean {
   const other = words.find((word) => word !== 'All');
   if (other !== undefined) throw unsupported('dryRun', other, ['All']);
@@ -65,7 +64,7 @@ function unsupported(field: string, value: unknown, supported: readonly string[]
 
 export async function createObject({ door }: Client, asked: Asked, target: Target): Promise<ValueAnswer> {
   const body = await objectIn(asked, target);
-  // The name in the object counts, or one is made up.
+  // The host takes the name from the object, or generates one.
   const id = { ...target.id, name: '' };
   return written(asked, target, await door.ask('create', id, { body, options: writeOptions(asked) }), 201);
 }
@@ -76,7 +75,7 @@ export async function replaceObject({ door }: Client, asked: Asked, target: Targ
   try {
     return written(asked, target, await door.ask('replace', target.id, request));
   } catch (error) {
-    // A UID names an object that no longer exists, so the client does not mean a new one.
+    // A body with a UID refers to an object that no longer exists, so the client does not intend to create one.
     const mayCreate = CREATED_BY_UPDATE.includes(target.kind.plural) && !body.metadata?.uid;
     if (!mayCreate || !hasCode(error, 'NOT_FOUND')) throw error;
     const fresh = { ...body, metadata: { ...body.metadata, resourceVersion: undefined } };
@@ -90,7 +89,7 @@ export function written(asked: Asked, { kind }: Target, answer: ApiAnswer, statu
   return { status: status ?? made, value: formOf(asked, kind).one(value as KubeObject), warnings };
 }
 
-/** Errors: `BAD_REQUEST` for another kind than the path names, in kube-apiserver's words. */
+/** Errors: `BAD_REQUEST`, with kube-apiserver's wording, if the body has another kind than the path. */
 async function objectIn(asked: Asked, { kind, id }: Target): Promise<Partial<KubeObject>> {
   const body = (await asked.body()) as Partial<KubeObject> | undefined;
   if (typeof body !== 'object' || body === null || Array.isArray(body)) {

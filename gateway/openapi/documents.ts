@@ -1,16 +1,16 @@
-// OpenAPI v3 of the objects that are served: an index, and one document for each version of a group. kubectl reads them
-// before it creates or applies a manifest, to make patches, and for `explain`.
+// The OpenAPI v3 documents of the served kinds: an index, and one document per group version. kubectl reads them before
+// it creates or applies a manifest, to compute patches, and for `explain`.
 import { hashOf } from '../../messaging/identity.ts';
 import type { Kind } from '../../schemas/kinds.ts';
 import { VERSION } from '../../schemas/version.ts';
 import { pathsOf } from './paths.ts';
 import { Schemas } from './schemas.ts';
 
-/** Made when they are first asked for, since codecs never change and walking them all takes a while. */
+/** Built on first use and cached, because codecs never change and walking them all is slow. */
 const made = new WeakMap<readonly Kind[], Map<string, object>>();
 const hashed = new WeakMap<readonly Kind[], Map<string, number>>();
 
-/** What `/openapi/v3` answers. The address of a document changes with its content, so that clients may keep it. */
+/** The response for `/openapi/v3`. A document's URL changes with its content, so clients can cache it. */
 export function openapiIndex(kinds: readonly Kind[], custom: readonly Kind[] = []): object {
   const hashes =
     hashed.get(kinds) ??
@@ -31,7 +31,7 @@ export function openapiIndex(kinds: readonly Kind[], custom: readonly Kind[] = [
   return { paths: Object.fromEntries(paths) };
 }
 
-/** The document of `v1` or `apps/v1`; undefined when no kind is of that version. */
+/** The document of a group version such as `v1` or `apps/v1`; undefined if no kind has that version. */
 export function openapiOf(
   groupVersion: string,
   kinds: readonly Kind[],

@@ -1,5 +1,5 @@
-// The paths of a kind in OpenAPI's words: as much as kubectl reads. It looks for the kind at a path to explain it, and
-// for the parameter `fieldValidation` to leave checking to the server.
+// The OpenAPI paths of a kind, limited to the parts that kubectl reads. It finds the kind at a path for `explain`, and
+// checks for the `fieldValidation` parameter to leave validation to the server.
 
 import type { Kind } from '../../schemas/kinds.ts';
 import { hasDeleteCollection } from '../objects/target.ts';
@@ -20,11 +20,11 @@ const WRITING = [
   query('fieldValidation', 'How to handle unknown fields: Ignore, Warn or Strict.'),
 ];
 
-/** What may be done to a collection and to one object, by method. */
+/** The actions on a collection and on one object, by HTTP method. */
 const COLLECTION = { get: 'list', post: 'post' } as const;
 const OBJECT = { get: 'get', put: 'put', patch: 'patch', delete: 'delete' } as const;
 
-/** Path → methods. */
+/** Returns the operations by path. */
 export function pathsOf(
   { apiVersion, kind, plural, resource = plural, namespaced }: Kind,
   schema: Schema,

@@ -1,5 +1,5 @@
-// The schemas of objects in OpenAPI's words, from what the codecs say of themselves. Every struct stands once, under
-// its name, and is referred to from there.
+// Builds OpenAPI schemas from the descriptions of codecs. Each struct is defined once under its name and referenced
+// from there.
 
 import type { Kind } from '../../schemas/kinds.ts';
 import { type Description, describe } from '../../schemas/meta.ts';
@@ -18,11 +18,11 @@ const VALUES: Readonly<Record<string, readonly [name: string, Schema]>> = {
   'date-time': ['Time', { type: 'string', format: 'date-time' }],
 };
 
-/** The schemas of one version of a group. */
+/** The schemas of one group version. */
 export class Schemas {
   readonly #prefix: string;
   readonly #byName = new Map<string, Schema>();
-  /** Two structs may have the same name and not the same fields. */
+  /** Schema names by content, because two structs can have the same name and different fields. */
   readonly #names = new Map<string, string>();
 
   constructor(groupVersion: string) {
@@ -34,7 +34,7 @@ export class Schemas {
     return Object.fromEntries([...this.#byName].sort(([left], [right]) => (left < right ? -1 : 1)));
   }
 
-  /** Puts a kind in; gives the reference to it. */
+  /** Adds a kind and returns a reference to its schema. */
   add({ codec, kind, apiVersion, jsonSchema }: Kind): Schema {
     const [version, group = ''] = apiVersion.split('/').reverse();
     if (jsonSchema) {
@@ -54,7 +54,7 @@ export class Schemas {
     });
   }
 
-  /** What is said of a struct may be meant for the field that it stands in, and stays there. */
+  /** Omits the struct's description, which may be specific to the field that contains it. */
   #struct({ name, required = [], fields = {} }: Description, more: Schema = {}): Schema {
     const properties = Object.fromEntries(
       Object.entries(fields).map(([key, field]) => [key, this.#field(field)]),
@@ -68,7 +68,7 @@ export class Schemas {
     return this.#put(name, schema);
   }
 
-  /** The reference to a schema; it is put in under a name that no other has. */
+  /** Registers a schema under a unique name and returns a reference to it. */
   #put(name: string, schema: Schema): Schema {
     const content = JSON.stringify([name, schema]);
     let full = this.#names.get(content);
@@ -96,7 +96,7 @@ export class Schemas {
     };
     const value = this.#value(of);
     if (!('$ref' in value)) return { ...value, ...about };
-    // What stands beside a reference does not count.
+    // OpenAPI ignores the siblings of `$ref`.
     return Object.keys(about).length > 0 ? { allOf: [value], ...about } : value;
   }
 

@@ -37,7 +37,7 @@ function swaggerOf(kinds: readonly Kind[]): string {
   );
 }
 
-/** Rewrites one node that v2 spells differently. */
+/** Rewrites one node that has a different syntax in v2. */
 function inV2(node: Untyped): unknown {
   if (Array.isArray(node?.oneOf)) return { ...node, oneOf: undefined, type: 'string' };
   if (Array.isArray(node?.allOf)) return { ...node, allOf: undefined, ...node.allOf[0] };

@@ -42,7 +42,10 @@ export class Aggregation {
     return this.connect(service, path, user, signal);
   }
 
-  /** `local` and the resources of the servers that respond. One that does not must not break discovery for clients. */
+  /**
+   * Adds the resources of extension servers to `local`. Skips a server that does not respond, so that discovery still
+   * works.
+   */
   async withResources(local: Resources): Promise<Resources> {
     const available = (await this.delegated()).filter((service) => conditionOf(service)?.status === 'True');
     const groupPriority = ({ spec }: APIService) =>

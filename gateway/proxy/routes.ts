@@ -1,4 +1,4 @@
-// Routes the requests that another server answers: the `proxy` subresources, and the paths of APIServices.
+// Routes the requests that another server handles: the `proxy` subresources, and the paths of APIServices.
 import type { Answer } from '../answers.ts';
 import { unserved } from '../objects/target.ts';
 import type { Routes } from '../routes.ts';

@@ -31,7 +31,7 @@ export async function proxyUpstream(world: ProxyWorld, path: string, signal: Abo
   // Only pods: a user who can write Endpoints must not reach other addresses through the gateway.
   if (!backend.pod) throw noEndpoints(name);
   const to = await connectToPod(world, `${namespace}/${backend.pod}`, backend.port, signal);
-  // As in Kubernetes, there is no authority to verify a pod's certificate with.
+  // As in Kubernetes, a pod's certificate is not verified, because there is no CA for it.
   const tls = scheme === 'https' ? { name, isUnverified: true } : undefined;
   return { target: { to, tls }, path: rest, prefix, headers: { 'x-forwarded-uri': path } };
 }
@@ -63,7 +63,7 @@ export async function serviceBackend(
   return backends[Math.floor(random.next() * backends.length)]!;
 }
 
-/** Without a port: the pod's first one, or 80. */
+/** If no port is given, uses the pod's first port, or 80. */
 async function podBackend(
   client: Client,
   key: string,

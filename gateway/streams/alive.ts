@@ -1,11 +1,11 @@
-// Notices a client that went without a word: a machine that lost its power or its network closes no connection.
+// Detects dead clients. A machine that loses power or its network does not close its connections.
 import type { Clock } from '../../messaging/ports.ts';
 import type { TLSSocket } from '../server.ts';
 import { STREAM_LIMITS } from './limits.ts';
 
 /**
- * Makes the client speak every few seconds, by `ping`, and ends the socket of one that does not. While a socket is
- * paused nothing of it is heard; then it is the ping that fails when nobody is there to take it.
+ * Pings the client every few seconds, and destroys the socket if the client stays silent. A paused socket receives
+ * nothing, so in that case a dead client is detected when writing the ping fails.
  */
 export function keepAlive(clock: Clock, socket: TLSSocket, ping: () => void): void {
   let heardBytes = socket.bytesRead;

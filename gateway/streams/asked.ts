@@ -1,31 +1,31 @@
-// What a request for a stream asks, as its path and query say it.
+// A request for a pod stream, and parsers for its query parameters.
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
 export interface StreamAsked {
   readonly client: Client;
   readonly namespace: string;
-  /** Of the pod. */
+  /** The name of the pod. */
   readonly name: string;
   /** The subresource of the pod. */
   readonly verb: string;
   readonly query: URLSearchParams;
-  /** Aborted when whoever asks has gone, or the gateway ends. */
+  /** Aborted when the client disconnects or the gateway shuts down. */
   readonly signal: AbortSignal;
 }
 
-/** The pod as the client's methods name it. */
+/** Returns `namespace/name`, the form that the client's methods take. */
 export function podOf({ namespace, name }: StreamAsked): string {
   return `${namespace}/${name}`;
 }
 
-/** As Kubernetes reads it: only `false`, `0` and nothing at all are false. */
+/** Parses a flag as Kubernetes does: it is false only if it is absent, `false` or `0`. */
 export function flagOf(query: URLSearchParams, name: string): boolean {
   const text = query.get(name);
   return text !== null && text !== 'false' && text !== '0';
 }
 
-/** Errors: `BAD_REQUEST` for what is no whole number. */
+/** Errors: `BAD_REQUEST` if the value is not an integer. */
 export function numberOf(query: URLSearchParams, name: string): number | undefined {
   const text = query.get(name);
   if (text === null) return undefined;

@@ -1,5 +1,5 @@
-// Joins a command in a container to the client that asked for it, whatever carries them: what the client types goes in,
-// what the command says comes back, and at the end a Status tells the exit code as kubectl reads it.
+// Connects a command in a container to its client, over either transport. Forwards stdin, stdout and stderr, and
+// finally sends a Status with the exit code in the format that kubectl expects.
 import type { ExecOptions, RemoteProcess } from '../../messaging/client/index.ts';
 import { asTroupeError, statusOf } from '../../messaging/envelope.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -11,15 +11,15 @@ export type Output = 'stdout' | 'stderr';
 /** The client of a command. */
 export interface Caller {
   readonly stdin: AsyncIterable<Uint8Array>;
-  /** Sizes of its terminal, as JSON. */
+  /** The client's terminal sizes, as JSON. */
   readonly sizes: AsyncIterable<Uint8Array>;
-  /** Resolves when more can be taken. What nobody takes any more is dropped. */
+  /** Resolves when the client can accept more. Output is dropped after the client disconnects. */
   write(output: Output, bytes: Uint8Array): Promise<void>;
-  /** Tells how it ended and hangs up; resolves when the connection is over. */
+  /** Sends the final status and closes the connection. Resolves when it is closed. */
   end(status: object): Promise<void>;
 }
 
-/** The streams of a command that the client wants, beside the one for its end. */
+/** The streams that the client requested, in addition to the status stream. */
 export interface Wanted {
   readonly stdin: boolean;
   readonly stdout: boolean;
@@ -38,7 +38,7 @@ export function wantedOf(query: URLSearchParams): Wanted {
   return { stdin: stdin!, stdout: stdout!, stderr: stderr! && !tty, tty: tty! };
 }
 
-/** Starts the command, or attaches. `signal` ends it. */
+/** Starts the command, or attaches to the container. Aborting `signal` ends the session. */
 export function startCommand(
   asked: StreamAsked,
   wanted: Wanted,
@@ -46,23 +46,26 @@ export function startCommand(
 ): Promise<RemoteProcess> {
   const { client, query, verb } = asked;
   const { stdin, tty } = wanted;
-  // Without a name the cluster chooses, or says between which.
+  // Without a container name, the cluster picks the default or returns an error that lists the choices.
   const options: ExecOptions = { container: query.get('container') ?? '', stdin, tty, signal };
   return verb === 'exec'
     ? client.exec(podOf(asked), query.getAll('command'), options)
     : client.attach(podOf(asked), options);
 }
 
-/** Resolves when the command has ended and the client knows, or is gone. `signal` has ended it. */
+/**
+ * Resolves when the command has exited and the client has received the status or disconnected. `signal` is the one
+ * passed to {@link startCommand}.
+ */
 export async function joinCommand(
   remote: RemoteProcess,
   caller: Caller,
   wanted: Wanted,
   signal: AbortSignal,
 ): Promise<void> {
-  // Whoever still listens then was not the one who left.
+  // If a client is still connected after the abort, the cause was a gateway shutdown.
   const stopped = new TroupeError('UNAVAILABLE', 'the stream was closed because the server is shutting down');
-  // What fails in these ends the command's stream, which is told below.
+  // A failure in these ends the command's stream, and is reported below.
   pumpInput(remote, caller, wanted).catch(() => {});
   pumpSizes(remote, caller).catch(() => {});
   const pumpOutput = async (output: Output) => {

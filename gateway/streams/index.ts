@@ -1,4 +1,4 @@
-// Streams into pods for Kubernetes' clients: logs over HTTP, and exec, attach and port-forward beyond it.
+// Pod streams for Kubernetes clients: logs over HTTP, and exec, attach and port-forward over upgraded connections.
 export type { StreamAsked } from './asked.ts';
 export { serveLogs } from './logs.ts';
 export { serveUpgrade } from './serve-upgrade.ts';

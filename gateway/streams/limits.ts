@@ -1,14 +1,19 @@
-// The bounds of the gateway's streams, each with its unit and its reason.
+// The limits of the gateway's streams, each with its unit and its reason.
 
 export const STREAM_LIMITS = {
-  /** A client is asked so often whether it is there… */
+  /** The interval between pings to a client. */
   pingMs: 5_000,
-  /** …and is gone when it has said nothing for so long. */
+  /** A client that sends nothing for this long is disconnected. */
   silenceMs: 30_000,
-  /** From a SPDY upgrade to the streams that were asked for: kubectl opens them at once. */
+  /** The time for a client to open its requested streams after a SPDY upgrade. kubectl opens them immediately. */
   streamsMs: 15_000,
-  /** A client that has heard how its command ended hangs up by itself within this time, or is hung up on. */
+  /**
+   * The time for a client to disconnect after it receives the exit status, before the gateway closes the connection.
+   */
   partingMs: 10_000,
-  /** One message from a WebSocket: what Kubernetes takes, since some clients send a file as one. */
+  /**
+   * The maximum size of a WebSocket message. The same as in Kubernetes, because some clients send a file as one
+   * message.
+   */
   messageBytes: 32 * 1024 * 1024,
 } as const;

@@ -1,12 +1,12 @@
-// `…/pods/web/log`: what a container has written, as plain text, no faster than its reader takes it.
+// `…/pods/web/log`: streams a container's log as plain text, with backpressure.
 import { once } from 'node:events';
 import type { LogOptions } from '../../messaging/client/index.ts';
 import type { ServerResponse } from '../server.ts';
 import { flagOf, numberOf, podOf, type StreamAsked } from './asked.ts';
 
 /**
- * Resolves when all is said, or the reader has gone. Errors: why there is no log, while nothing has been answered yet;
- * what goes wrong later cuts the answer off.
+ * Resolves when the log ends or the client disconnects. Throws only before the response has started. A later error
+ * aborts the response.
  */
 export async function serveLogs(asked: StreamAsked, response: ServerResponse): Promise<void> {
   const options = optionsOf(asked.query);
@@ -19,7 +19,7 @@ export async function serveLogs(asked: StreamAsked, response: ServerResponse): P
     for await (const bytes of client.logs(podOf(asked), { ...options, signal, onOpen })) {
       if (!response.write(bytes)) await once(response, 'drain', { signal }).catch(() => {});
     }
-    // Half a log must not look like a whole one.
+    // A truncated log must not look complete.
     if (signal.aborted) response.destroy();
     else response.end();
   } catch (error) {
@@ -30,7 +30,7 @@ export async function serveLogs(asked: StreamAsked, response: ServerResponse): P
 
 function optionsOf(query: URLSearchParams): LogOptions {
   return {
-    // Without a name the cluster chooses, or says between which.
+    // Without a container name, the cluster picks the default or returns an error that lists the choices.
     container: query.get('container') ?? '',
     follow: flagOf(query, 'follow'),
     previous: flagOf(query, 'previous'),

@@ -1,5 +1,5 @@
-// `…/pods/web/portforward`: any number of connections to ports of a pod over one of SPDY. Each has two streams of the
-// same number: its bytes, and why it failed.
+// `…/pods/web/portforward`: multiplexes connections to a pod's ports over one SPDY connection. Each forwarded
+// connection has two streams with the same request ID, one for data and one for errors.
 import { asTroupeError } from '../../messaging/envelope.ts';
 import type { SpdyHeaders } from '../../messaging/spdy/headers.ts';
 import type { SpdyStream } from '../../messaging/spdy/stream.ts';
@@ -12,10 +12,10 @@ interface Pair {
 
 export class PortForwards {
   private readonly asked: StreamAsked;
-  /** Those of which one stream has come, by their number. */
+  /** The pairs that are still waiting for their second stream, by request ID. */
   private readonly halves = new Map<string, Pair>();
 
-  /** `asked.signal` ends all connections. */
+  /** Aborting the request's signal closes all connections. */
   constructor(asked: StreamAsked) {
     this.asked = asked;
   }
@@ -57,7 +57,7 @@ export class PortForwards {
     void data.end();
   }
 
-  /** Resolves when the pod has said all, or the client has cut the stream off. */
+  /** Resolves when the pod closes its side, or the client resets the stream. */
   private async join(port: number, data: SpdyStream): Promise<void> {
     const { client, signal } = this.asked;
     await using connection = await client.portForward(podOf(this.asked), port, { signal });
@@ -68,7 +68,7 @@ export class PortForwards {
       for await (const bytes of data) await connection.write(bytes);
       await connection.end();
     };
-    // What fails in it is told by the reading.
+    // The read loop below reports any failure.
     pumpInput().catch(() => {});
     for await (const bytes of connection) await data.write(bytes);
   }

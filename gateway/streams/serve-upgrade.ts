@@ -1,5 +1,5 @@
-// Serves what leaves HTTP: exec, attach and port-forward. What is asked for is begun first, so that an error can still
-// be answered as any other; then the connection changes its protocol. When it closes, all that was begun for it ends.
+// Serves the upgrade requests: exec, attach and port-forward. The operation starts before the protocol switch, so that
+// an error can still be an ordinary HTTP response. Closing the connection ends everything that was started for it.
 import { createWebSocketStream } from 'ws';
 import { anyOf } from '../../messaging/client/signals.ts';
 import { SpdyConnection, type TakeStream } from '../../messaging/spdy/connection.ts';
@@ -13,7 +13,7 @@ import { Upgrade } from './upgrade.ts';
 import { type Way, wayOf } from './ways.ts';
 import { WebSocketCaller } from './websocket-caller.ts';
 
-/** Resolves when the connection is over. Never throws. */
+/** Resolves when the connection has closed. Never throws. */
 export async function serveUpgrade(
   asked: StreamAsked,
   request: IncomingMessage,
@@ -62,7 +62,7 @@ async function servePorts(asked: StreamAsked, upgrade: Upgrade, way: Way): Promi
   await connection.closed;
 }
 
-/** SPDY as it is, or through a WebSocket, whose messages are but pieces of it. */
+/** Opens a SPDY connection, either directly or tunneled through a WebSocket as a byte stream. */
 async function spdyOf(
   { client: { clock } }: StreamAsked,
   upgrade: Upgrade,
@@ -79,7 +79,7 @@ async function spdyOf(
   const webSocket = await upgrade.toWebSocket(way.protocol);
   keepAlive(clock, socket, () => webSocket.ping());
   const tunnel = createWebSocketStream(webSocket);
-  // While it is not being read, the tunnel itself would not notice.
+  // The tunnel does not notice a closed socket while it is not being read.
   socket.once('close', () => tunnel.destroy());
   return new SpdyConnection(tunnel, Buffer.alloc(0), take);
 }

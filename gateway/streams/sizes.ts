@@ -1,4 +1,4 @@
-// The sizes of a client's terminal: `{"Width":80,"Height":24}`, one after the other, cut anywhere.
+// Parses a client's terminal sizes: a sequence of `{"Width":80,"Height":24}` objects, split at arbitrary points.
 
 export interface TerminalSize {
   readonly columns: number;
@@ -8,7 +8,7 @@ export interface TerminalSize {
 const LONGEST_TEXT = 1_024;
 const LARGEST_SIZE = 65_535;
 
-/** Leaves out what is no size: a client without a terminal of its own may say 0 by 0. */
+/** Skips invalid sizes. A client without a terminal may send 0 by 0. */
 export async function* sizesIn(source: AsyncIterable<Uint8Array>): AsyncGenerator<TerminalSize> {
   let text = '';
   for await (const piece of source) {

@@ -1,4 +1,4 @@
-// A command's client over SPDY: a stream for each of its inputs and outputs, and one in which it hears how it ended.
+// An exec or attach client over SPDY, with one stream for each input and output and one for the exit status.
 import type { Clock } from '../../messaging/ports.ts';
 import { SpdyConnection } from '../../messaging/spdy/connection.ts';
 import type { SpdyStream } from '../../messaging/spdy/stream.ts';
@@ -26,7 +26,7 @@ export class SpdyCaller implements Caller {
     );
   }
 
-  /** Resolves to false when the client has not opened what it asked for, and is hung up on. */
+  /** Resolves to false, and closes the connection, if the client does not open the requested streams in time. */
   async opened(): Promise<boolean> {
     const waiting = new AbortController();
     const late = this.clock.sleep(STREAM_LIMITS.streamsMs, waiting.signal);
@@ -67,7 +67,7 @@ export class SpdyCaller implements Caller {
       return;
     }
     this.streams.set(type, stream);
-    // A client that cuts off one stream is leaving; the input of what it was attached to has not ended by that.
+    // A reset of any stream means that the client is disconnecting. It must not be forwarded as the end of stdin.
     stream.cut.addEventListener('abort', () => this.connection.close());
     if (this.streams.size === this.types.length) this.onComplete();
   }

@@ -1,5 +1,4 @@
-// A request that wants to leave HTTP: answered by 101 and the protocol that was agreed on, or by an error as any other
-// request has it.
+// An HTTP upgrade request. Its response is a 101 with the negotiated protocol, or an ordinary error response.
 import { type WebSocket, WebSocketServer } from 'ws';
 import { TroupeError } from '../../schemas/errors.ts';
 import { refusalOf } from '../answers.ts';
@@ -15,7 +14,7 @@ const WEB_SOCKETS = {
 
 export class Upgrade {
   readonly socket: TLSSocket;
-  /** What came behind the request's head. */
+  /** The bytes that followed the request's headers. */
   readonly head: Buffer;
   private readonly request: IncomingMessage;
   private isAnswered = false;
@@ -26,7 +25,7 @@ export class Upgrade {
     this.head = head;
   }
 
-  /** Errors: `BAD_REQUEST` when it is no request for a WebSocket after all, `UNAVAILABLE` when the client has gone. */
+  /** Errors: `BAD_REQUEST` for an invalid WebSocket handshake, `UNAVAILABLE` if the client has disconnected. */
   toWebSocket(protocol: string): Promise<WebSocket> {
     const { request, socket, head } = this;
     return new Promise((resolve, reject) => {
@@ -35,12 +34,12 @@ export class Upgrade {
       socket.once('close', leave);
       const server = new WebSocketServer(WEB_SOCKETS);
       server.on('wsClientError', (error) => reject(new TroupeError('BAD_REQUEST', error.message)));
-      // `ws` takes only tokens for names of protocols, and that of forwarded ports has a slash in it.
+      // `ws` accepts only tokens as protocol names, and the port-forward protocol contains a slash.
       delete request.headers['sec-websocket-protocol'];
       server.on('headers', (lines) => lines.push(`Sec-WebSocket-Protocol: ${protocol}`));
       server.handleUpgrade(request, socket, head, (accepted) => {
         this.isAnswered = true;
-        // What is no WebSocket ends the connection; 'close' follows.
+        // A protocol error closes the connection, and 'close' follows.
         accepted.on('error', () => {});
         resolve(accepted);
       });
@@ -58,14 +57,14 @@ export class Upgrade {
     this.socket.write(`${lines.join('\r\n')}\r\n\r\n`);
   }
 
-  /** The connection is over; its client hears why while it still speaks HTTP. */
+  /** Closes the connection. Before the protocol switch, the client receives the error as an HTTP response. */
   fail(error: unknown): void {
     if (this.isAnswered) this.socket.destroy();
     else refuseUpgrade(this.socket, error);
   }
 }
 
-/** Answers a request for an upgrade that is not granted, and closes its connection. */
+/** Rejects an upgrade request with an error response, and closes its connection. */
 export function refuseUpgrade(socket: TLSSocket, error: unknown): void {
   const { status, value } = refusalOf(error);
   const body = JSON.stringify(value);

@@ -1,16 +1,16 @@
-// The ways in which clients ask for streams, and which of those that one offers is taken. kubectl from 1.30 on asks for
-// a WebSocket, older ones and those that are told to for SPDY.
+// Negotiates the transport and subprotocol of a stream. kubectl 1.30 and later requests a WebSocket by default, and
+// older versions request SPDY.
 import { TroupeError } from '../../schemas/errors.ts';
 import type { IncomingMessage } from '../server.ts';
 
 export interface Way {
   readonly carrier: 'websocket' | 'spdy';
-  /** As the client offered it and is answered. */
+  /** The subprotocol name, as the client offered it and as the response repeats it. */
   readonly protocol: string;
 }
 
 interface Ways {
-  /** Each list is in the order in which they are preferred. */
+  /** Each list is in order of preference. */
   readonly websocket: readonly string[];
   readonly spdy: readonly string[];
 }
@@ -26,7 +26,7 @@ const WAYS: Readonly<Record<string, Ways>> = {
   portforward: { websocket: ['SPDY/3.1+portforward.k8s.io'], spdy: ['portforward.k8s.io'] },
 };
 
-/** Errors: `BAD_REQUEST` when nothing that is offered is known here, `FORBIDDEN` to a page of another site. */
+/** Errors: `BAD_REQUEST` if no offered protocol is supported, `FORBIDDEN` for a cross-origin request. */
 export function wayOf(request: IncomingMessage, verb: string): Way {
   const { headers } = request;
   const upgrade = (headers.upgrade ?? '').toLowerCase();
@@ -45,8 +45,8 @@ export function wayOf(request: IncomingMessage, verb: string): Way {
 }
 
 /**
- * A browser shows its user's certificate to whatever page asks, and lets any page open a WebSocket: without this, one
- * of anybody could run commands in pods.
+ * A browser lets any page open a WebSocket, and presents the user's client certificate for it. Without this check, any
+ * website could run commands in pods.
  */
 function checkOrigin({ headers }: IncomingMessage): void {
   const { origin, host } = headers;

@@ -1,4 +1,4 @@
-// A command's client over a WebSocket: each message is of one channel, which its first byte names.
+// An exec or attach client over a WebSocket. The first byte of each message is its channel.
 import type { RawData, WebSocket } from 'ws';
 import { Backlog, Unread } from '../../messaging/spdy/unread.ts';
 import type { Caller, Output } from './command.ts';
@@ -25,7 +25,7 @@ export class WebSocketCaller implements Caller {
       });
     });
     socket.on('message', (data) => this.take(data));
-    // As Kubernetes does: a client may wait for the first message before it believes in the connection.
+    // As in Kubernetes: a client may wait for the first message before it considers the connection open.
     void this.send(CHANNEL.stdout, new Uint8Array(0));
   }
 
@@ -34,7 +34,7 @@ export class WebSocketCaller implements Caller {
   }
 
   async end(status: object): Promise<void> {
-    // What the client still says must not keep its goodbye from being heard.
+    // Unread input must not block the client's close frame.
     this.stdin.ignore();
     this.sizes.ignore();
     await this.send(CHANNEL.status, Buffer.from(JSON.stringify(status)));
@@ -42,13 +42,13 @@ export class WebSocketCaller implements Caller {
     await this.closed;
   }
 
-  /** What is in no channel of this side is passed over, as Kubernetes does. */
+  /** Ignores messages on other channels, as Kubernetes does. */
   private take(data: RawData): void {
     const message = data as Buffer;
     const bytes = message.subarray(1);
     if (message[0] === CHANNEL.stdin) this.stdin.add(bytes);
     else if (message[0] === CHANNEL.size) this.sizes.add(bytes);
-    // Only version 5 of the protocol has this; a client of version 4 never says it.
+    // Only version 5 of the protocol has the close channel.
     else if (message[0] === CHANNEL.close && bytes[0] === CHANNEL.stdin) this.stdin.end();
   }
 
