@@ -1,5 +1,5 @@
-// A process's own way to the cluster, from the context file: waits for a server that is not there yet, since
-// supervisors start and restart things in any order.
+// Connects a process to the cluster with its context file. Retries while the server is unavailable, because supervisors
+// start and restart processes in any order.
 
 import { dirname } from 'node:path';
 import { connectNats, type NatsWorld } from '../messaging/nats/index.ts';
@@ -26,25 +26,26 @@ export interface ConnectOptions {
   readonly contextFile: string;
   /** Used in place of the file's content. */
   readonly chosen?: Context;
-  /** Shown in the server's list of connections. */
+  /** The connection name, shown in the server's monitoring. */
   readonly name: string;
   readonly clock: Clock;
   readonly trace: Trace;
   readonly signal: AbortSignal;
-  /** Of a private nats-server: what was written into its configuration, in case that it does not tell. */
+  /** The configured setting of a private nats-server, used if the server does not report it. */
   readonly syncAlways?: boolean;
   /**
-   * The servers are asked what they are, and for another leader when one is lost, as their own user: whose credentials
-   * lie beside one's own or in `natsDirectory`, or whom the context names.
+   * Also connects as a system account user, to query the servers' settings and to replace a lost leader. The
+   * credentials are taken from `natsDirectory`, from the directory of the process's own credentials, or from the
+   * context.
    */
   readonly asksServers?: boolean;
-  /** Where a private nats-server lies. */
+  /** The directory of a private nats-server. */
   readonly natsDirectory?: string;
-  /** Give up after so long; absent: when `signal` is aborted. */
+  /** The timeout for retrying. Default: retry until `signal` is aborted. */
   readonly withinMs?: number;
 }
 
-/** Errors: `SETUP` without a context file, `UNAUTHORIZED`; `UNAVAILABLE` when the time is over or `signal` aborted. */
+/** Errors: `SETUP` without a context file, `UNAUTHORIZED`; `UNAVAILABLE` on timeout or when `signal` is aborted. */
 export async function connectFrom(options: ConnectOptions): Promise<ConnectedWorld> {
   const {
     contextFile,

@@ -1,5 +1,6 @@
-// The context file: how to reach a cluster, left behind by `troupe up` for every later command. It says
-// where a secret lies or is one, so it is private (0600 in a directory 0700) and is refused when others could read it.
+// The context file holds a cluster's connection settings. `troupe up` writes it for later commands. It contains a
+// secret or the path to one, so it is private (mode 0600 in a 0700 directory), and is rejected if other users can read
+// it.
 
 import { existsSync, statSync } from 'node:fs';
 import { chmod, mkdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises';
@@ -14,12 +15,12 @@ import {
 import { TroupeError } from '../schemas/errors.ts';
 import { absolutePath, loadNatsContext, type NatsContext, natsEnvironment } from './nats-context.ts';
 
-/** How to reach a cluster. */
+/** The connection settings of a cluster. */
 export interface Context extends NatsSettings {
   readonly cluster: string;
-  /** Address of the NATS server, `nats://127.0.0.1:4222`; several are separated by commas. */
+  /** The NATS server URL, such as `nats://127.0.0.1:4222`. Several are separated by commas. */
   readonly server: string;
-  /** Of servers that are not Troupe's own: a user of their system account. */
+  /** A system account user, for NATS servers that Troupe does not manage. */
   readonly system?: { readonly user: string; readonly pass: string };
 }
 
@@ -42,7 +43,7 @@ export function contextPath(cluster: string, env: Env): string {
   return join(stateDirectory(cluster, env), 'context.json');
 }
 
-/** Writes the file so that a reader sees the former one or this one, and nobody else sees either. */
+/** Writes the file atomically, readable only by its owner. */
 export async function saveContext(path: string, context: Context): Promise<void> {
   const directory = dirname(path);
   await mkdir(directory, { recursive: true, mode: 0o700 });
@@ -62,7 +63,7 @@ export async function removeContext(path: string): Promise<void> {
   await rm(path, { force: true });
 }
 
-/** Errors: `SETUP` when the file is not private or is none; undefined when there is no such file. */
+/** Returns undefined if the file does not exist. Errors: `SETUP` if it is malformed or other users can read it. */
 export async function loadContext(path: string): Promise<Context | undefined> {
   let text: string;
   try {
@@ -85,7 +86,7 @@ function contextOf(text: string, path: string): Context {
   try {
     value = JSON.parse(text) as Partial<Context>;
   } catch {
-    // Told below; the text itself may hold a password and is not shown.
+    // Reported below. The parse error is not shown, because it may quote a password.
   }
   const { server, cluster, system } = value ?? {};
   const settings = pickSettings(value ?? {});
@@ -98,7 +99,7 @@ function contextOf(text: string, path: string): Context {
   return { server, cluster, ...settings, system };
 }
 
-/** What the command line says about the cluster. */
+/** The command-line flags that select a cluster. */
 export interface ContextChoice
   extends Pick<NatsSettings, 'creds' | 'nkey' | 'jsDomain' | 'jsApiPrefix' | 'inboxPrefix'> {
   readonly cluster?: string;

@@ -1,5 +1,5 @@
-// What a host with the keys of the cluster does for others: lets machines join, renews, makes tokens, revokes. Hosts
-// without the keys leave it to those that have them.
+// The request handlers of a host that holds the cluster's signing keys: they admit joining machines, renew and revoke
+// credentials, and sign tokens. Hosts without the keys do not run them.
 import { JoinDesk } from '../actors/cluster/joining/desk.ts';
 import type { Revoked } from '../actors/cluster/joining/revocation.ts';
 import { TrustDesk } from '../actors/cluster/joining/trust-desk.ts';
@@ -13,7 +13,7 @@ import { readSeeds, systemCredsIn } from './nats-server/index.ts';
 import { placeOf } from './place.ts';
 
 export interface DesksOptions {
-  /** Where the keys may lie. */
+  /** The state directory that may contain the keys. */
   readonly directory: string | undefined;
   readonly host: string;
   readonly context: Context;
@@ -21,7 +21,7 @@ export interface DesksOptions {
   readonly bucket: Bucket;
 }
 
-/** Undefined where the keys are not. Errors: `SETUP` when they cannot be read. */
+/** Returns undefined if this host has no signing keys. Errors: `SETUP` if they cannot be read. */
 export function openDesks({
   directory,
   host,
@@ -43,7 +43,7 @@ export function openDesks({
   const spread = async (revoked: readonly Revoked[]) => {
     const upTo = Object.fromEntries(revoked.map((one) => [one.publicKey, one.upTo]));
     const { account, systemAccount, accounts } = await trustTexts(seeds, cluster, upTo);
-    // Only hosts are users of the servers' own account.
+    // Only hosts are users of the system account.
     const isHostAmong = revoked.some(({ role }) => role === 'host');
     const changed = isHostAmong ? [account, systemAccount] : [account];
     const options = { ...world, servers, ca, name: 'host (revoking)', creds: await systemCredsIn(nats) };

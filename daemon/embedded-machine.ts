@@ -27,7 +27,7 @@ export interface MachineOptions extends Partial<Pick<Plan, 'registryMirrors' | '
 export interface EmbeddedMachine {
   readonly natsDirectory: string;
   startNode(options: Pick<RealNodeOptions, 'world' | 'shards' | 'note' | 'podNetwork'>): Promise<RealNode>;
-  /** Bounds the wait for the node. Errors: `TIMEOUT`. */
+  /** Applies a timeout to the wait for the node. Errors: `TIMEOUT`. */
   inTime(ready: Promise<void>): Promise<void>;
   /** Removes containers, containerd and the pod network. Images and persistent volumes stay. */
   close(): Promise<void>;

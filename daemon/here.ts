@@ -1,11 +1,11 @@
-// What the node's process says in a file on its own machine: that the cluster has it. What the cluster says of a node
-// may still be about the process before, for as long as that one is not missed.
+// The marker file in which the agent records that it has registered with the cluster. The Node's Ready condition is not
+// enough: it may still describe the previous agent process until that one's heartbeat times out.
 import { readFileSync, rmSync } from 'node:fs';
 import { writePrivate } from './nats-server/index.ts';
 import type { Place } from './place.ts';
 import { roleProcesses } from './roles.ts';
 
-/** Before the process has said anything: a former one may have had its number. */
+/** Call when the agent starts, because a previous process may have had the same pid. */
 export function nothingSaid({ ready }: Place): void {
   rmSync(ready, { force: true });
 }
@@ -14,7 +14,7 @@ export function sayReady({ ready }: Place): void {
   writePrivate(ready, `${process.pid}\n`);
 }
 
-/** Whether the node that runs on this machine now has told the cluster so. */
+/** Returns true if the agent process that is running now has reported ready. */
 export function isReadyHere({ ready, directory }: Place): boolean {
   const pid = numberIn(ready);
   return pid !== undefined && roleProcesses(directory).some((one) => one.role === 'node' && one.pid === pid);

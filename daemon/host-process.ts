@@ -1,5 +1,5 @@
-// `troupe host`: one process that runs actors, in the foreground, until it is asked to end. What it has to say
-// goes to standard error, one JSON object a line.
+// `troupe host`: runs a host in the foreground until it is signalled to stop. It logs to standard error, one JSON
+// object per line.
 
 import { startHost } from '../actors/host.ts';
 import type { HostOptions } from '../actors/kernel/host-options.ts';
@@ -16,35 +16,37 @@ import { diskGauge } from './nats-server/room.ts';
 import { type Plan, placeOf, readPlan } from './place.ts';
 import { startTracing } from './tracing/start.ts';
 
-/** Handing everything over may not take longer; the next host takes it anyway. */
+/** The time limit for handing over shards. After it, another host takes them over anyway. */
 const STOP_MS = 7_000;
 const GATEWAY_FIRST_MS = 500;
 
 export interface HostProcessOptions {
   readonly name: string;
   readonly contextFile: string;
-  /** Where the cluster's keys may lie: a host that has them lets others join. */
+  /** The state directory. If it contains the cluster's keys, this host admits joining machines. */
   readonly directory?: string;
   readonly syncAlways?: boolean;
-  /** Copies of each write; default: as many as there are, or as the servers can keep. */
+  /** JetStream replicas. Default: the existing count, or as many as the servers support. */
   readonly replicas?: number;
-  /** When it takes a node for lost; default: as Kubernetes. */
+  /** When a node is considered unreachable. Default: Kubernetes' values. */
   readonly liveness?: Partial<LivenessLimits>;
   readonly historyRetention?: Retention;
   readonly factRetention?: Retention | false;
-  /** What Services are given from; default: what the cluster has. */
+  /** The ranges from which Service IPs and node ports are allocated. Default: the cluster's current ranges. */
   readonly services?: Partial<ServiceRanges>;
   readonly loadBalancerPool?: string;
   readonly limits?: Plan['clusterLimits'];
-  /** Where the Kubernetes API is served; default: as the plan of the directory says. */
+  /** The address of the Kubernetes API. Default: that in the directory's plan. */
   readonly apiListen?: Plan['apiListen'];
   readonly clock: Clock;
   readonly trace: Trace;
-  /** Aborted to end it in good order. */
+  /** Aborted to shut down gracefully. */
   readonly signal: AbortSignal;
 }
 
-/** Serves until `signal` is aborted. Errors: those of connecting and starting; `SETUP` when another has its name. */
+/**
+ * Serves until `signal` is aborted. Errors: those of connecting and starting; `SETUP` if another host has this name.
+ */
 export async function runHost(options: HostProcessOptions): Promise<void> {
   const { name, contextFile, clock, trace, signal } = options;
   const { limits, replicas, liveness, historyRetention, factRetention, services, loadBalancerPool } = options;
@@ -74,13 +76,13 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
       bus: world.bus,
       clock,
       trace,
-      // It waits for hours, and would keep a process alive that has failed.
+      // Renewal sleeps for hours, and would otherwise keep a failed process alive.
       signal: AbortSignal.any([signal, ending.signal]),
     });
     const { warnings } = await world.store.durability();
     for (const warning of warnings) trace.log('warn', warning, { cure: durabilityCure(warning) });
     trace.log('info', 'host is ready', { name, cluster: context.cluster, shards: host.kernel.shardCount });
-    // Only now, and with all that it needs: the actors of a host come first.
+    // The gateway and its dependencies load only now, so that the host's actors start first.
     const { openGateway } = await import('./gateway/open.ts');
     const served = { directory, cluster: context.cluster, listen: options.apiListen };
     const gateway = openGateway({ ...served, world, signal: ending.signal });
@@ -90,7 +92,7 @@ export async function runHost(options: HostProcessOptions): Promise<void> {
     trace.log('info', 'the host is exiting');
     desks?.stop();
     const closed = gateway?.stop();
-    // What it still says to the cluster it may say to this host.
+    // Stop the gateway first, because this host may have to serve its last requests.
     await within(clock, GATEWAY_FIRST_MS, Promise.resolve(closed));
     await within(clock, STOP_MS, Promise.all([closed, host.stop()]));
   } finally {
@@ -116,7 +118,7 @@ export function untilAborted(signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => signal.addEventListener('abort', () => resolve(), { once: true }));
 }
 
-/** Resolves when `work` has ended, well or not, or after `ms`; leaves no timer behind. */
+/** Resolves when `work` settles or after `ms`, whichever comes first. Leaves no timer running. */
 export async function within(clock: Clock, ms: number, work: Promise<unknown>): Promise<void> {
   const done = new AbortController();
   const ended = work.catch(() => {}).finally(() => done.abort());

@@ -1,5 +1,5 @@
-// The keys of a cluster whose nats-servers have machines of their own, as `troupe nats create` leaves them. They are
-// taken to where those of a private nats-server lie; from then on the two are the same to whoever runs here.
+// Imports the keys that `troupe nats create` generated for NATS servers on separate machines. They are copied to where
+// a private nats-server keeps its keys, so local processes treat both setups alike.
 import { join, resolve } from 'node:path';
 import { TroupeError } from '../schemas/errors.ts';
 import { loadContext, saveContext } from './context.ts';
@@ -13,7 +13,7 @@ export interface GivenKeys {
   readonly servers: NonNullable<Plan['servers']>;
 }
 
-/** Beside the keys: what they are the keys of. People may use it as their context file. */
+/** The context file next to the keys identifies their cluster. Users can also connect with it. */
 const contextIn = (directory: string) => join(directory, 'context.json');
 
 export async function labelKeys({ directory, cluster, servers }: GivenKeys): Promise<void> {
@@ -21,7 +21,7 @@ export async function labelKeys({ directory, cluster, servers }: GivenKeys): Pro
   await saveContext(contextIn(directory), { cluster, server: servers.url, creds, ca: servers.ca });
 }
 
-/** Errors: `SETUP` for a directory without keys. */
+/** Errors: `SETUP` if the directory contains no keys. */
 export async function keysIn(given: string): Promise<GivenKeys> {
   const directory = resolve(given);
   const context = await loadContext(contextIn(directory));
@@ -32,7 +32,10 @@ export async function keysIn(given: string): Promise<GivenKeys> {
   return { directory, cluster, servers: { url, ca } };
 }
 
-/** Errors: a UsageError where other keys are, since what joined by those would be lost. */
+/**
+ * Errors: a UsageError if the state directory has different keys, because replacing them would lock out joined
+ * machines.
+ */
 export async function takeKeys(
   { directory, servers }: GivenKeys,
   { directory: own, nats }: Place,

@@ -1,12 +1,12 @@
-// Reads `--listen` and its like: the address at which other machines reach a server here. Not a wildcard, since they
-// are told this very address and the server's certificate is for it.
+// Parses `--listen` and similar flags: the address at which other machines reach a server on this one. A wildcard is
+// rejected, because the address is advertised to them and named in the server's certificate.
 import { isIP } from 'node:net';
 import type { Plan } from './place.ts';
 import { UsageError } from './usage-error.ts';
 
 const HOST = /^[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*$/;
 
-/** `10.0.0.1`, `10.0.0.1:4222`, `[fd00::1]:4222`, `n1.example`. */
+/** Parses `10.0.0.1`, `10.0.0.1:4222`, `[fd00::1]:4222` or `n1.example`. */
 export function listenOf(text: string, flag = 'listen', command = 'up'): NonNullable<Plan['listen']> {
   const wrong = (why: string) => new UsageError(`invalid --${flag} "${text}": ${why}`, command);
   const bare = isIP(text) === 6 ? [text, text, undefined] : /^(\[[^\]]+\]|[^:]+)(?::(\d+))?$/.exec(text);

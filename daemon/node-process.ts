@@ -1,5 +1,5 @@
-// `troupe node`: one process that runs the containers of a machine, in the foreground, until it is asked to
-// end. What to run them with it reads from the plan that `up` left; what it has to say goes to standard error.
+// `troupe node`: runs the node agent in the foreground until it is signalled to stop. It reads the runtime settings
+// from the plan that `up` wrote, and logs to standard error.
 
 import { Notes } from '../actors/kernel/events/notes.ts';
 import { KERNEL_LIMITS } from '../actors/kernel/limits.ts';
@@ -38,7 +38,7 @@ import { makePlace, namesOf, type Place, type Plan, readPlan } from './place.ts'
 import { startTracing } from './tracing/start.ts';
 
 const STOP_MS = 5_000;
-/** Every container has its own grace. */
+/** Long enough for each container's grace period. */
 const DRAIN_MS = 120_000;
 
 export interface NodeProcessOptions {
@@ -48,7 +48,7 @@ export interface NodeProcessOptions {
   readonly version: string;
   readonly criSocket?: string;
   readonly drain?: boolean;
-  /** Instead of what the plan says. */
+  /** This option and the following ones override the plan. */
   readonly nodeIp?: string;
   readonly limits?: NodeLimits;
   readonly imageThresholds?: ImageThresholds;
@@ -75,10 +75,10 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
   const { cluster } = context;
   const tracing = await startTracing({ role: 'node', name, cluster, clock, trace });
   const ending = sharedEnding();
-  // What waits for hours would keep a process alive whose agent could not start, and nobody would start it again.
+  // Long waits must be aborted if the agent fails to start. They would keep the process alive and prevent its restart.
   const whileOn = AbortSignal.any([signal, ending.signal]);
   const connecting = connectFrom({ ...options, name: `node ${name}`, signal: whileOn });
-  // Told by whoever waits for it.
+  // The code that awaits the connection reports the error.
   connecting.catch(() => {});
   try {
     const files = await openFiles(realNodePaths(place.node).files);
@@ -96,7 +96,7 @@ export async function runNode(options: NodeProcessOptions): Promise<void> {
     void keepCredential({ context, contextFile, member, bus: world.bus, clock, trace, signal: whileOn });
     const note = notesOf(world, cluster, name);
     const node = await startPart({ ...options, place, world, cluster, shards, podNetwork, note });
-    // An agent that cannot start ends the process, and the supervisor begins anew.
+    // If the agent fails to start, the process exits and the supervisor restarts it.
     const failed = Promise.race([node.ready.then(() => untilAborted(signal)), refused]).catch(
       async (error: unknown) => {
         await node.stop(false);
@@ -162,7 +162,9 @@ async function startPart(options: PartOptions): Promise<Part> {
   return { ready: node.agent.ready, stop: (drain) => node.stop({ drain }) };
 }
 
-/** Simulated containers end with this process. Init containers and Jobs complete, so that charts with hooks install. */
+/**
+ * Simulated containers stop with this process. Init containers and Jobs complete, so that charts with hooks install.
+ */
 async function simulatedPart(options: PartOptions, directory: string): Promise<Part> {
   const { cluster, name, world, shards, note, version, limits, nodeIp } = options;
   const { clock, random } = world;
@@ -185,7 +187,7 @@ async function simulatedPart(options: PartOptions, directory: string): Promise<P
     shards,
     note,
     limits,
-    // Nothing is used up by acting.
+    // Simulated pods consume no resources, so the node advertises a large capacity.
     capacity: { ...facts.capacity, cpuMillis: 1_000_000, pods: 10_000 },
     addresses: [{ type: 'InternalIP', address: facts.address }],
     info: { ...facts.info, kubeletVersion: version },
@@ -201,7 +203,7 @@ async function simulatedPart(options: PartOptions, directory: string): Promise<P
   };
 }
 
-/** Events go through the door, as everything that a node says. */
+/** Records Events through the NATS API, like every other write from a node. */
 function notesOf(world: World, cluster: string, node: string): Note {
   const { clock, trace } = world;
   const wire = new Wire({ world, cluster, node, shards: 1, limits: AGENT_LIMITS });

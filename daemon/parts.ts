@@ -1,5 +1,5 @@
-// The parts a supervisor keeps alive, each behind the same three words: is it alive, start it, wait for its
-// end. A part that already runs, left by a supervisor that was killed, is taken over rather than started twice.
+// The processes that a supervisor keeps running, behind one interface: start it, and wait for it to exit. A process
+// left running by a killed supervisor is adopted instead of started again.
 
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, renameSync, statSync } from 'node:fs';
@@ -16,21 +16,21 @@ import { CheckpointRecorder } from './store/recorder.ts';
 import { StoreWatch } from './store-watch.ts';
 
 const LOOK_MS = 200;
-/** How often it is looked whether the server's certificate ends soon. */
+/** How often the server's certificate is checked for renewal. */
 const RENEW_MS = 86_400_000;
 
 export interface Part {
   readonly name: string;
   readonly pid: number | undefined;
-  /** Starts it, or takes over the one that runs. */
+  /** Starts the process, or adopts the running one. */
   start(): Promise<void>;
-  /** Resolves when it is not alive, to what became of it; or when `signal` is aborted. */
+  /** Resolves to the reason when the process exits, or earlier if `signal` is aborted. */
   ended(signal: AbortSignal): Promise<string>;
 }
 
 const UNASKED = 'exited unexpectedly';
 
-/** One of our own programs as a process of its own, in a group of its own, writing to its log. */
+/** A Troupe host or agent, in its own process group and with its own log file. */
 export class RolePart implements Part {
   readonly name: Role;
   pid: number | undefined;
@@ -71,14 +71,14 @@ export class RolePart implements Part {
 export interface Spawned {
   readonly pid: number | undefined;
   readonly exit: Promise<void>;
-  /** This process may end before the other does. */
+  /** Lets this process exit while the child keeps running. */
   release(): void;
 }
 
-/** Given to a command, which keeps what is needed of them in private files: not for the processes that stay. */
+/** A command saves what it needs of these variables in private files. They are not passed to long-running processes. */
 const SECRETS = ['TROUPE_PASSWORD', 'TROUPE_SYSTEM_PASSWORD', 'TROUPE_TOKEN'];
 
-/** Starts one of our programs, detached, its output in its log file. */
+/** Starts a detached Troupe process, with its output in its log file. */
 export function spawnRole(role: Role, words: readonly string[], place: Place): Spawned {
   const log = openLog(place.log(role));
   const env = Object.fromEntries(Object.entries(process.env).filter(([name]) => !SECRETS.includes(name)));
@@ -99,7 +99,7 @@ export function spawnRole(role: Role, words: readonly string[], place: Place): S
   return { pid: child.pid, exit, release: () => child.unref() };
 }
 
-/** What runs on a machine: of the first one a host and a node, of one that has joined what it joined as. */
+/** Returns the members that run on this machine: a host and a node on the first machine, otherwise the joined role. */
 export function membersOf({ node, joined }: Plan): readonly Member[] {
   if (joined) return [joined];
   return [
@@ -108,7 +108,7 @@ export function membersOf({ node, joined }: Plan): readonly Member[] {
   ];
 }
 
-/** The private nats-server; started again with the same port, credentials and store. */
+/** The private nats-server. It is restarted with the same port, credentials and store. */
 export class ServerPart implements Part {
   readonly name = 'nats-server';
   readonly #place: Place;
@@ -153,7 +153,7 @@ export class ServerPart implements Part {
     return this.#monitor(signal).finally(() => recorder.stop(signal.aborted));
   }
 
-  /** A server whose disk was full lives on with a store that is dead until it is started again: then it is ended. */
+  /** After a full disk the server keeps running with an unresponsive store, so it is terminated and then restarted. */
   async #monitor(signal: AbortSignal): Promise<string> {
     const store = new StoreWatch(this.#clock);
     let renewAtMs = this.#clock.monotonic() + RENEW_MS;
@@ -171,17 +171,17 @@ export class ServerPart implements Part {
   }
 }
 
-/** Opens for appending; a log that has grown large is put aside first. */
+/** Opens a log for appending. A log that has grown too large is rotated first. */
 function openLog(path: string): number {
   try {
     if (statSync(path).size > MAX_LOG_BYTES) renameSync(path, `${path}.1`);
   } catch {
-    // There is none yet.
+    // The log does not exist yet.
   }
   return openSync(path, 'a', 0o600);
 }
 
-/** Resolves with `work` or when `signal` is aborted, whichever comes first. */
+/** Resolves when `work` does or when `signal` is aborted, whichever comes first. */
 function unlessAborted(work: Promise<void>, signal: AbortSignal): Promise<void> {
   if (signal.aborted) return Promise.resolve();
   return new Promise((resolve) => {

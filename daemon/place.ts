@@ -1,6 +1,5 @@
-// What one cluster keeps on this machine: a directory, the files in it, and the plan by which `up` started it,
-// from which `down` knows what to take away even when every process is gone. Reads and writes these files;
-// starts and ends nothing.
+// A cluster's state directory on this machine: the paths of its files, and the plan that records how `up` started it.
+// The plan lets `down` clean up even after every process has exited. This module only reads and writes files.
 
 import {
   chmodSync,
@@ -25,27 +24,29 @@ import type { ServiceRanges } from '../actors/service/settled.ts';
 import { TroupeError } from '../schemas/errors.ts';
 import { stateFiles } from './state-files.ts';
 
-/** containerd's longest socket below the directory, with the byte that ends it, within the kernel's 108. */
+/**
+ * containerd's longest socket path below the directory, plus its NUL byte, must fit the kernel's limit of 108 bytes.
+ */
 const LONGEST_DIRECTORY = 108 - '/node/containerd/containerd.sock.ttrpc'.length - 1;
 
-/** Where everything lies. The container runtime's part is below `node`. */
+/** Returns the paths in a state directory. The container runtime's files are below `node`. */
 export function placeOf(directory: string) {
   const at = (name: string) => join(resolve(directory), name);
   return {
     directory: resolve(directory),
     context: at('context.json'),
-    /** Of a process that has a credential of its own. */
+    /** The context file of a process that has its own credential. */
     contextOf: (role: string) => at(`${role}-context.json`),
     plan: at('up.json'),
-    /** Of kubectl, for the Kubernetes API that the host serves here. */
+    /** The kubeconfig for the Kubernetes API that this machine's host serves. */
     kubeconfig: at('kubeconfig'),
-    /** Its port, which stays the same. */
+    /** The API's port, which is reused after a restart. */
     apiPort: at('api.port'),
-    /** Its secret, where there are no keys of a cluster. */
+    /** The secret of the API's certificate authority, if the cluster has no signing keys. */
     apiKey: at('api.key'),
     nats: at('nats'),
     node: at('node'),
-    /** Written by the node's process when the cluster has it. */
+    /** The agent writes this file once it has registered with the cluster. */
     ready: at('node.ready'),
     log: (part: string) => at(`${part}.log`),
   };
@@ -53,49 +54,49 @@ export function placeOf(directory: string) {
 
 export type Place = ReturnType<typeof placeOf>;
 
-/** What `up` was asked for. Holds no secret. */
+/** The settings with which `up` started the cluster. Contains no secrets. */
 export interface Plan {
   readonly cluster: string;
   readonly node: string;
-  /** True: this machine's own nats-server, in the directory. */
+  /** True if this machine runs a private nats-server from the state directory. */
   readonly privateServer: boolean;
-  /** Where that one listens, so that other machines can join; absent: on loopback. */
+  /** The private server's address, so that other machines can join. Default: loopback. */
   readonly listen?: { readonly address: string; readonly port?: number };
-  /** Where the Kubernetes API is served to others, too; absent: on loopback. */
+  /** The address on which the Kubernetes API is exposed. Default: loopback. */
   readonly apiListen?: { readonly address: string; readonly port?: number };
-  /** Those that trust the keys of this machine, elsewhere; absent: a private one, or servers with passwords. */
+  /** Remote NATS servers that trust this machine's keys. Absent for a private server or servers with passwords. */
   readonly servers?: {
-    /** As in a context: several, separated by commas. */
+    /** Server URLs, separated by commas. */
     readonly url: string;
-    /** Certificate of their authority, as PEM. */
+    /** The servers' CA certificate, as PEM. */
     readonly ca: string;
   };
-  /** What this machine is to a cluster that began elsewhere; absent: it began here. */
+  /** The role in which this machine joined a cluster. Absent on the machine that created the cluster. */
   readonly joined?: { readonly role: 'host' | 'node'; readonly name: string };
   readonly syncAlways: boolean;
-  /** Copies of each write; absent: what is there, or what the servers can keep. */
+  /** JetStream replicas. Default: the existing count, or as many as the servers support. */
   readonly replicas?: number;
   readonly runtime: 'containerd' | 'simulated';
-  /** An existing containerd's socket; absent: a private one. */
+  /** The socket of an existing CRI runtime. Default: a private containerd. */
   readonly criSocket?: string;
-  /** The node's InternalIP; absent: that of the default route. */
+  /** The node's InternalIP. Default: the address of the default route. */
   readonly nodeIp?: string;
-  /** What the node says that it has; absent: what the machine has. */
+  /** The capacity that the node advertises. Default: the machine's. */
   readonly capacity?: { readonly cpuMillis: number; readonly memoryBytes: number };
   readonly registryMirrors: Readonly<Record<string, string>>;
-  /** Bounds of the node that are not the usual ones. */
+  /** Overrides of the agent's default limits. */
   readonly limits?: NodeLimits;
   readonly imageThresholds?: ImageThresholds;
   readonly evictionHard?: readonly Threshold[];
-  /** What of the machine is for others than pods. */
+  /** Resources that are reserved for the system and not allocatable to pods. */
   readonly reserved?: Reserved;
-  /** What leads the packets of Services; absent: nftables. */
+  /** The Service proxy's backend and IPVS scheduler. */
   readonly proxy?: ProxyChoice;
-  /** When its hosts take a node for lost. */
+  /** When hosts consider a node unreachable. */
   readonly liveness?: Partial<LivenessLimits>;
   readonly historyRetention?: Retention;
   readonly factRetention?: Retention | false;
-  /** What its Services are given from. */
+  /** The ranges from which Service IPs and node ports are allocated. */
   readonly services?: Partial<ServiceRanges>;
   readonly loadBalancerPool?: string;
   readonly clusterLimits?: {
@@ -108,7 +109,7 @@ export interface Plan {
   // COMPAT(0.1.0): optional because stored plans can lack it.
   /** The flags that the next start inherits, as typed; absent in plans of earlier releases. */
   readonly flags?: Readonly<Record<string, string | boolean | readonly string[]>>;
-  /** Of the pod network, and of the pods' control groups. */
+  /** The names of the pod network's bridge and of the pods' root control group. */
   readonly bridge: string;
   readonly cgroupRoot: string;
 }
@@ -124,13 +125,13 @@ export function usesExternalServer({ privateServer, servers, joined }: Plan): bo
   return !privateServer && !servers && !joined;
 }
 
-/** Names that are this directory's alone, so that several clusters fit on one machine. */
+/** Returns names that are unique to this directory, so that several clusters can run on one machine. */
 export function namesOf(directory: string): Pick<Plan, 'bridge' | 'cgroupRoot'> {
   const bridge = bridgeName(join(resolve(directory), 'node', 'cni'));
   return { bridge, cgroupRoot: `/${bridge}` };
 }
 
-/** Makes the directory, private. Errors: `SETUP` when it cannot be, or its path is too long for sockets. */
+/** Creates the private state directory. Errors: `SETUP` if that fails, or if its path is too long for sockets. */
 export function makePlace(directory: string): Place {
   const place = placeOf(directory);
   const tooLong = Buffer.byteLength(place.directory) - LONGEST_DIRECTORY;
@@ -172,7 +173,7 @@ export function writePlan(place: Place, plan: Plan): void {
   renameSync(draft, place.plan);
 }
 
-/** Undefined when nothing was started from this directory. Errors: `SETUP` when the file is none of ours. */
+/** Returns undefined if nothing was started from this directory. Errors: `SETUP` if Troupe did not write the file. */
 export function readPlan(place: Place): Plan | undefined {
   let text: string;
   try {
@@ -184,7 +185,7 @@ export function readPlan(place: Place): Plan | undefined {
     const plan = JSON.parse(text) as Plan;
     if (typeof plan.cluster === 'string' && typeof plan.bridge === 'string') return plan;
   } catch {
-    // Told below.
+    // Reported below.
   }
   throw new TroupeError('SETUP', `${place.plan} cannot be read; it was not written by troupe up`);
 }

@@ -1,6 +1,5 @@
-// Waits until a cluster that is being started serves its API and its node takes pods, and says all the while
-// what is being waited for. Gives up in bounded time, or at once when the supervisor is gone, with the last
-// words of the logs.
+// Waits until a starting cluster serves its API and its node is Ready, and reports progress meanwhile. Fails on
+// timeout, or immediately if the supervisor exits, with the last lines of the logs.
 
 import { readFileSync } from 'node:fs';
 import { type Client, clientOf } from '../messaging/client/index.ts';
@@ -15,11 +14,11 @@ import { isReadyHere } from './here.ts';
 import type { Place, Plan } from './place.ts';
 import type { Progress } from './reporting.ts';
 
-/** A first start builds nothing and pulls nothing: what takes longer is broken. */
+/** A first start builds and pulls nothing, so a longer wait indicates a failure. */
 export const READY_WITHIN_MS = 60_000;
 const LOOK_MS = 50;
 const TRY_MS = 2_000;
-/** So many deaths while it starts are no accident. */
+/** This many unexpected exits during startup count as a crash loop. */
 const MOST_DEATHS = 5;
 const LAST_LINES = 4;
 
@@ -29,12 +28,12 @@ export interface ReadyOptions {
   readonly clock: Clock;
   readonly progress: Progress;
   readonly signal: AbortSignal;
-  /** False as soon as waiting is in vain. */
+  /** Returns false once the supervisor has exited. */
   readonly isSupervised: () => boolean;
   readonly withinMs?: number;
 }
 
-/** Resolves when the node is Ready. Errors: `TIMEOUT` with what was waited for, `SETUP` when the supervisor ended. */
+/** Resolves when the node is Ready. Errors: `TIMEOUT`, naming the pending step; `SETUP` if the supervisor exits. */
 export async function untilReady(options: ReadyOptions): Promise<Node> {
   const { place, plan, clock, progress, signal, withinMs = READY_WITHIN_MS } = options;
   const until = clock.monotonic() + withinMs;
@@ -78,7 +77,7 @@ async function connection(
   });
 }
 
-/** The Node; null when there is none yet; undefined when nobody answers. */
+/** Resolves to the Node, to null if it does not exist yet, or to undefined if no host replies. */
 async function nodeOf({ world, context }: ConnectedWorld, { node }: Plan): Promise<Node | null | undefined> {
   await using client: Client = clientOf({ ...world, cluster: context.cluster, requestTimeoutMs: TRY_MS });
   try {
@@ -101,7 +100,7 @@ function readiness(node: Node): string {
   return `node ${node.metadata.name} to be Ready${why ? `: ${why}` : ''}`;
 }
 
-/** How often a part has died since the supervisor began. */
+/** Counts the unexpected process exits since the supervisor started. */
 function deathsIn(place: Place): number {
   const log = textOf(place.log('up'));
   const begun = Math.max(0, log.lastIndexOf('supervising cluster'));
@@ -116,7 +115,7 @@ function ended(place: Place): TroupeError {
   return new TroupeError('SETUP', `the cluster exited during startup${lastWords(place)}`);
 }
 
-/** The ends of the logs, which hold no secrets. */
+/** Returns the last lines of the logs, which contain no secrets. */
 export function lastWords(place: Place): string {
   const parts = ['up', 'host', 'node'].flatMap((part) => {
     const lines = tailOf(place.log(part));

@@ -1,24 +1,24 @@
-// How long operations report to their caller. The command prints what they report.
+// The interfaces through which long operations report progress. The CLI implements them and prints the reports.
 
-/** A stream to print to. Writing never throws, also when nobody reads any more. */
+/** An output stream. Writing never throws, even after the reader has closed it. */
 export interface Output {
   write(text: string | Uint8Array): void;
-  /** Resolves when what was written has been taken, so that a slow reader slows the writer. */
+  /** Resolves when the written data has been consumed, which gives backpressure. */
   drained(): Promise<void>;
   /** True on a terminal. */
   readonly isTty: boolean;
 }
 
 export interface Step {
-  /** Changes what is shown as being waited for. */
+  /** Replaces the text of the step. */
   note(text: string): void;
-  /** Ends the step with a line; without text nothing is said. */
+  /** Finishes the step, and prints `text` if it is given. */
   done(text?: string): void;
 }
 
 export interface Progress {
   say(line: string): void;
-  /** Starts a step; `text` says what is being waited for. */
+  /** Starts a step. `text` describes what the operation is waiting for. */
   step(text: string): Step;
 }
 

@@ -1,6 +1,5 @@
-// The processes of one cluster on this machine, found by their command lines in the process table, so that they
-// are found whatever became of the files that named them. A process counts only when its own arguments name our
-// directory.
+// Finds a cluster's processes on this machine by their command lines, so that lost or stale pid files do not matter. A
+// process belongs to the cluster only if its arguments name the state directory.
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import type { Clock } from '../messaging/ports.ts';
@@ -19,21 +18,21 @@ export interface RoleProcess {
 const ROLES: readonly Role[] = ['up', 'host', 'node', 'demo'];
 /** Marks a process as part of the cluster of a directory; see {@link roleArguments}. */
 const MARK = '--directory';
-/** Makes `up` the supervisor itself. */
+/** The flag that runs `up` as the supervisor. */
 export const SUPERVISE = '--supervise';
 const POLL_MS = 20;
 
-/** The program all roles are run by: this package's command. */
+/** Returns the path of this package's CLI, which runs every role. */
 export function programPath(): string {
   return join(dirname(ownFile('package.json')), 'dist/bin/main.js');
 }
 
-/** The arguments of node for one role. */
+/** Returns the Node.js arguments that start a role. */
 export function roleArguments(role: Role, directory: string, more: readonly string[]): string[] {
   return [programPath(), role, MARK, directory, ...more];
 }
 
-/** Living processes of the cluster in `directory`; this one is left out. */
+/** Returns the running processes of the cluster in `directory`, except this one. */
 export function roleProcesses(directory: string): RoleProcess[] {
   if (!HAS_PROC)
     return ROLES.flatMap((role) => trackedPids(directory, role).map((pid) => ({ role, pid }))).filter(
@@ -49,17 +48,17 @@ export function roleProcesses(directory: string): RoleProcess[] {
   return found;
 }
 
-/** The role a command line stands for; exported for its spec. */
+/** Returns the role that a command line runs. Exported for its spec. */
 export function roleOf(words: readonly string[], directory: string): Role | undefined {
   const at = words.findIndex((word) => basename(word) === 'main.js');
   if (at < 0 || basename(words[0] ?? '') !== basename(process.execPath)) return undefined;
   const role = ROLES.find((known) => words[at + 1] === known);
   const isMarked = words[at + 2] === MARK && words[at + 3] === directory;
-  // A user's own `troupe up` only waits for the supervisor and shows what it says.
+  // A user's own `troupe up` is not a role: it only waits for the supervisor and prints its log.
   return isMarked && (role !== 'up' || words.includes(SUPERVISE)) ? role : undefined;
 }
 
-/** nats-server started from the directory `nats`, found without its pid file. */
+/** Finds the nats-server that runs from the directory `nats`, without using its pid file. */
 export function serverProcesses(nats: string): number[] {
   if (!HAS_PROC) return trackedPids(nats, 'nats-server');
   const configuration = join(nats, 'nats-server.conf');
@@ -72,7 +71,7 @@ export function serverProcesses(nats: string): number[] {
     });
 }
 
-/** Empty for a process that is exiting or gone. */
+/** Returns an empty list for a process that is exiting or has exited. */
 export function commandLineOf(pid: number): string[] {
   try {
     return readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').slice(0, -1);
@@ -87,11 +86,11 @@ export function isAlive(pid: number): boolean {
 
 export interface EndOptions {
   readonly clock: Clock;
-  /** How long it may take after SIGTERM before SIGKILL. */
+  /** The grace period between SIGTERM and SIGKILL. */
   readonly withinMs: number;
 }
 
-/** Ends processes in good order, or by force when that takes too long. Gone ones are no error. */
+/** Terminates processes with SIGTERM, then SIGKILL after the grace period. Ignores those that have already exited. */
 export async function endProcesses(pids: readonly number[], options: EndOptions): Promise<void> {
   const { clock, withinMs } = options;
   for (const pid of pids) signal(pid, 'SIGTERM');

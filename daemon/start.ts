@@ -1,5 +1,5 @@
-// Brings a cluster up on this machine: writes the plan, leaves the rest to a supervisor in the background, and
-// waits until the node takes pods. A start that fails is rolled back.
+// Starts a cluster on this machine: writes the plan, spawns a background supervisor, and waits until the node is Ready.
+// A failed start is rolled back.
 import { hostname } from 'node:os';
 import { durabilityLine } from '../messaging/nats/index.ts';
 import type { Clock, Durability } from '../messaging/ports.ts';
@@ -35,11 +35,11 @@ import { UsageError } from './usage-error.ts';
 export interface UpOptions {
   readonly directory: string;
   readonly cluster: string;
-  /** Default: this machine's name. */
+  /** Default: this machine's hostname. */
   readonly node?: string;
-  /** The user's own NATS; absent: a private nats-server. */
+  /** The user's own NATS. Default: a private nats-server. */
   readonly external?: Pick<Context, 'server' | 'user' | 'pass' | 'system'>;
-  /** Of a cluster whose nats-servers have machines of their own. */
+  /** The keys of a cluster whose NATS servers run on separate machines. */
   readonly keys?: GivenKeys;
   readonly syncAlways?: boolean;
   readonly settings?: Partial<Settings>;
@@ -56,12 +56,12 @@ export interface Up {
   readonly place: Place;
   readonly plan: Plan;
   readonly node: Node;
-  /** It ran before; nothing was started. */
+  /** True if the cluster was already running, so nothing was started. */
   readonly already: boolean;
   readonly supervisor: number | undefined;
-  /** What the store does not promise, in sentences. */
+  /** Warnings about the store's durability and the Kubernetes API. */
   readonly warnings: readonly string[];
-  /** What it does promise, in one. */
+  /** A one-line summary of the store's durability. */
   readonly durability: string;
 }
 
@@ -148,10 +148,10 @@ async function arrived(
   return { place, plan, node, already, supervisor, warnings, durability: durabilityLine(durability) };
 }
 
-/** Exported for its spec. */
+/** Builds the plan from the options and the previous plan. Exported for its spec. */
 export function planOf(options: PlanOptions, former: Plan | undefined): Plan {
   const { external, keys } = options;
-  // Once begun with its keys, it goes on with them.
+  // A cluster that was started with `--nats-keys` keeps using those servers.
   const servers = external ? undefined : (keys?.servers ?? former?.servers);
   return {
     runtime: 'containerd',
@@ -166,12 +166,12 @@ export function planOf(options: PlanOptions, former: Plan | undefined): Plan {
   };
 }
 
-/** The supervisor of the cluster in `directory`, if one lives. */
+/** Returns the pid of the supervisor of `directory`, if it is running. */
 export function supervisorOf(directory: string): number | undefined {
   return roleProcesses(placeOf(directory).directory).find(({ role }) => role === 'up')?.pid;
 }
 
-/** This machine's name as an object may be named. */
+/** Returns this machine's hostname as a valid object name. */
 export function machineName(): string {
   const name = hostname()
     .toLowerCase()
@@ -200,7 +200,7 @@ async function durabilityOf(place: Place, plan: Plan, { clock, signal }: UpOptio
   }
 }
 
-/** The context a later command finds. */
+/** Loads the context file that later commands use. */
 export async function contextOf(place: Place): Promise<Context> {
   return (await loadContext(place.context))!;
 }

@@ -105,7 +105,7 @@ export function checkNamesAreFree(directory: string, plan: Membership): void {
   refuseTakenNames(directory, taken);
 }
 
-/** Such as a disk that was mounted for the store or the images. */
+/** Returns true for a tree without files, such as a new disk mounted for the store or the images. */
 function isEmptyTree(path: string): boolean {
   return (
     lstatSync(path).isDirectory() &&

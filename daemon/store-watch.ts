@@ -8,7 +8,7 @@ import type { NatsServer } from './nats-server/index.ts';
 
 const EVERY_MS = 5_000;
 const WITHIN_MS = 3_000;
-/** With the pauses between them about half a minute, which no busy machine is silent for. */
+/** With the intervals this takes about half a minute, longer than a busy machine would stall. */
 const MISSES = 4;
 const INFO = '$JS.API.INFO';
 const HEALTH = '$SYS.REQ.SERVER.PING.HEALTHZ';

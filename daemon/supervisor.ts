@@ -1,6 +1,6 @@
-// Keeps the processes of a cluster alive: what dies is started again, after a delay that grows while it keeps
-// dying, and each death is told. It decides nothing about actors or pods, and can itself be killed at any
-// moment: the next supervisor takes over what still runs.
+// Keeps a cluster's processes running: logs each exit and restarts the process with exponential backoff. It makes no
+// decisions about actors or pods. It can be killed at any time, and the next supervisor adopts the processes that are
+// still running.
 
 import { join } from 'node:path';
 import type { Clock } from '../messaging/ports.ts';
@@ -16,27 +16,27 @@ import { roleProcesses } from './roles.ts';
 
 const FIRST_DELAY_MS = 100;
 const MOST_DELAY_MS = 15_000;
-/** A part that lived so long begins again with the first delay. */
+/** A process that ran for this long resets its backoff. */
 const SOUND_MS = 10_000;
 
 export interface SupervisorOptions {
   readonly place: Place;
   readonly plan: Plan;
   readonly clock: Clock;
-  /** Told in a sentence of everything that is started or has died. */
+  /** Receives a log line for each process start and exit. */
   readonly log: (line: string) => void;
-  /** Aborted to stop supervising. Nothing is ended by that. */
+  /** Aborted to stop supervising. The supervised processes keep running. */
   readonly signal: AbortSignal;
 }
 
 /**
- * Starts all parts and keeps them; resolves when `signal` is aborted.
- * Errors: those of the first start of nats-server.
+ * Starts all processes and keeps them running. Resolves when `signal` is aborted. Errors: those of the first start of
+ * nats-server.
  */
 export async function supervise(options: SupervisorOptions): Promise<void> {
   const { place, plan, clock } = options;
   const keepers: Promise<void>[] = [];
-  // With a NATS that knows passwords the context file is there already.
+  // With password-based external NATS servers, the context file already exists.
   if (plan.servers) {
     await prepareTrust(serverPaths(place.nats), plan.cluster, membersOf(plan));
     await saveContexts(place, plan, plan.servers);
@@ -70,7 +70,7 @@ export async function runSupervisor({ directory, clock, signal, out }: Superviso
   const plan = readPlan(place);
   if (!plan) throw new TroupeError('SETUP', `there is no ${place.plan}: use troupe up`);
   const others = roleProcesses(directory).filter(({ role }) => role === 'up');
-  // Of two that began at the same moment, exactly one goes on.
+  // If two supervisors start at the same time, only the one with the lower pid continues.
   const elder = others.find(({ pid }) => pid < process.pid);
   if (elder) {
     log(`process ${elder.pid} already supervises this directory`);
@@ -97,14 +97,14 @@ interface Reached {
   readonly ca?: string;
 }
 
-/** People act as the administrator; each process as itself. */
+/** Writes the context files: one per process with its own credential, and the administrator's for users. */
 async function saveContexts(place: Place, plan: Plan, { url, ca }: Reached): Promise<void> {
   const shared = { cluster: plan.cluster, server: url, ca };
   const { creds } = serverPaths(place.nats);
   for (const { role, name } of membersOf(plan)) {
     await saveContext(place.contextOf(role), { ...shared, creds: creds(`${role}-${name}`) });
   }
-  // Last, since everybody waits for it.
+  // Written last, because other commands wait for this file.
   await saveContext(place.context, { ...shared, creds: creds('admin') });
 }
 

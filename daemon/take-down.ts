@@ -1,5 +1,5 @@
-// Stops a cluster on this machine, and erases it. Both work from whatever state it was left in, and can be
-// repeated after an interruption.
+// Stops a cluster on this machine, and erases it. Both operations work from any state, and can be repeated after an
+// interruption.
 import { rm } from 'node:fs/promises';
 import { relative } from 'node:path';
 import { persistentVolumes, realNodePaths, removeRealNode } from '../actors/node/agent/real/real-removal.ts';

@@ -1,6 +1,6 @@
-// The error for settings that cannot work together.
+// The error for an invalid command line or conflicting settings.
 
-/** The command line itself is wrong; `usage` adds where to read on. */
+/** The command line is invalid. If `command` is set, the message points to that command's help. */
 export class UsageError extends Error {
   override readonly name = 'UsageError';
   readonly command: string | undefined;

@@ -1,33 +1,33 @@
-// What a check is, and the eyes it is given. Checks look and never change anything.
+// The result type of machine checks, and the port through which they inspect the machine. Checks are read-only.
 
-/** `missing`: nothing works without it. `warning`: works, but the user should know. */
+/** `missing`: Troupe cannot run. `warning`: it runs, but the user should be informed. */
 export type Verdict = 'ok' | 'warning' | 'missing';
 
 export interface Check {
   readonly name: string;
   readonly verdict: Verdict;
-  /** What was found, in one line. */
+  /** The finding, in one line. */
   readonly found: string;
-  /** What to do, when there is something to do. */
+  /** The suggested fix, if any. */
   readonly cure?: string;
 }
 
-/** The machine as checks see it. */
+/** Read-only access to the machine. */
 export interface Probe {
-  /** A file's text; undefined when it cannot be read. */
+  /** Returns a file's text, or undefined if it cannot be read. */
   read(path: string): Promise<string | undefined>;
-  /** Names in a directory; none when it cannot be read. */
+  /** Returns the names in a directory, or an empty list if it cannot be read. */
   list(path: string): Promise<string[]>;
-  /** A program's absolute path; undefined when it is not installed. */
+  /** Returns a program's absolute path, or undefined if it is not installed. */
   program(name: string): Promise<string | undefined>;
-  /** A program run to its end; a program that is not there has exit code 127. */
+  /** Runs a program to completion. A missing program yields exit code 127. */
   run(
     program: string,
     args: readonly string[],
   ): Promise<{ exitCode: number; stdout: string; stderr: string }>;
-  /** Mode bits; undefined when there is no such file. */
+  /** Returns a file's mode bits, or undefined if it does not exist. */
   mode(path: string): Promise<number | undefined>;
-  /** Free bytes where `path` is, or will be; undefined when the machine does not tell. */
+  /** Returns the free bytes on the file system that holds or would hold `path`, or undefined if unknown. */
   freeBytes(path: string): Promise<number | undefined>;
 }
 

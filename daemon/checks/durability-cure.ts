@@ -1,4 +1,4 @@
-// What to do about each warning of what the NATS servers promise.
+// Suggests a fix for each durability warning about the NATS servers.
 
 export function durabilityCure(text: string): string {
   if (text.includes('different versions')) return 'upgrade the older servers, one at a time';

@@ -1,15 +1,15 @@
-// Whether the machine's own packet filter drops what comes from pods or goes to them. Docker and ufw have it drop all
-// that no rule accepts. Troupe leaves others' tables alone, so it is said here, with the command that mends it.
+// Checks whether the machine's firewall drops traffic from or to pods. Docker and ufw set a default drop policy. Troupe
+// never edits other programs' tables, so it reports the problem with the command that fixes it.
 import { POD_NETWORK } from '../../schemas/addresses.ts';
 import { contains } from '../../schemas/ipv4-range.ts';
 import { type Check, ok, type Probe, warning } from './check.ts';
 
-/** Tables of iptables-legacy that there are; nft does not show them. Asking for another one would make it. */
+/** Lists the existing iptables-legacy tables, which nft does not show. Querying a missing table would create it. */
 const LEGACY_TABLES = '/proc/net/ip_tables_names';
 
 type End = 'saddr' | 'daddr';
 
-/** What pods need of a hook, and what happens without. */
+/** For each hook, the directions that pods need, and the impact if they are dropped. */
 const NEEDS: Readonly<Record<string, { readonly ends: readonly End[]; readonly lost: string }>> = {
   forward: { ends: ['saddr', 'daddr'], lost: 'pods and Services may be unreachable' },
   input: { ends: ['saddr'], lost: 'pods may be unable to reach cluster DNS' },
@@ -17,23 +17,23 @@ const NEEDS: Readonly<Record<string, { readonly ends: readonly End[]; readonly l
 
 interface Rule {
   readonly chain: string;
-  /** `accept`, or the chain where it goes on. */
+  /** `accept`, or the chain to jump to. */
   readonly target?: string;
-  /** The one thing it asks of a packet; null: something else. */
+  /** The rule's only condition, an address match. Null for any other condition; undefined if it matches all packets. */
   readonly asks?: { readonly end: End; readonly range: string } | null;
 }
 
-/** A chain that drops what no rule accepts. */
+/** A chain with a drop policy. */
 interface Dropping {
-  /** `ip filter`, or `iptables-legacy`. */
+  /** A table such as `ip filter`, or `iptables-legacy`. */
   readonly table: string;
   readonly name: string;
   readonly hook: string;
-  /** Of the whole table. */
+  /** The rules of the whole table. */
   readonly rules: readonly Rule[];
 }
 
-/** None where nobody tells: without nftables, or without rights. */
+/** Returns no check if the rules cannot be read, for lack of nftables or of privileges. */
 export async function firewallChecks(probe: Probe, podNetwork: string = POD_NETWORK): Promise<Check[]> {
   const { exitCode, stdout } = await probe.run('nft', ['-j', 'list', 'chains']);
   const isTold = exitCode === 0;
@@ -59,10 +59,10 @@ function checkOf({ table, name, hook, rules }: Dropping, podNetwork: string): Ch
   return warning('firewall', found, cures.join(' && '));
 }
 
-/** Whether a rule on the way from this chain accepts all that has a pod at this end. */
+/** Returns true if a rule reachable from chain `first` accepts all packets with a pod address in the `wanted` field. */
 function accepts(rules: readonly Rule[], first: string, wanted: End, podNetwork: string): boolean {
   const reached = new Set([first]);
-  // Chains that are added meanwhile come, too.
+  // The iteration also visits chains that are added to the set during the loop.
   for (const name of reached) {
     for (const { chain, target, asks } of rules) {
       if (chain !== name || target === undefined) continue;
@@ -99,7 +99,7 @@ interface Expression {
 
 const listed = (text: string) => (JSON.parse(text) as { nftables: readonly Listed[] }).nftables;
 
-/** Those of nftables, which are also those of iptables-nft. */
+/** Finds the chains with a drop policy in nftables, which includes those of iptables-nft. */
 async function shown(probe: Probe, chains: string): Promise<Dropping[]> {
   const found: Dropping[] = [];
   for (const { chain } of listed(chains)) {

@@ -17,7 +17,7 @@ import { realProbe } from './probe.ts';
 import { routeChecks } from './route-checks.ts';
 
 export interface NodeSetup extends Partial<Pick<Plan, 'runtime' | 'criSocket' | 'services'>> {
-  /** As the cluster reports them. Default: those that the node stored, else those of `services`. */
+  /** The networks that the cluster reports. Default: those that the node stored, or else those of `services`. */
   readonly networks?: ClusterNetworks;
 }
 

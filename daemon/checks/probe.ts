@@ -1,4 +1,4 @@
-// The real machine behind the checks' Probe.
+// Implements the checks' probe on the real machine.
 import { readdir, readFile, stat, statfs } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { findProgram } from '../../actors/node/drivers/runtime/processes.ts';
@@ -20,7 +20,7 @@ export function realProbe(): Probe {
   };
 }
 
-/** Of the nearest directory that exists. */
+/** Uses the nearest ancestor directory that exists. */
 async function freeBytes(path: string): Promise<number | undefined> {
   for (let at = path; ; at = dirname(at)) {
     try {

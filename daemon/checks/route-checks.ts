@@ -7,7 +7,7 @@ import { NODE_PREFIX } from '../../actors/node/effects.ts';
 import { overlaps, rangesOf } from '../../schemas/ipv4-range.ts';
 import { type Check, missing, ok, type Probe, warning } from './check.ts';
 
-/** Where free networks are looked for. Docker allocates from 172.17.0.0 upwards. */
+/** Candidates for a free network to suggest. Docker allocates from 172.17.0.0 upwards. */
 const SPARE_NETWORKS = ['172.28.0.0/14', '10.240.0.0/12', '100.64.0.0/10', '198.18.0.0/15'];
 const TROUPE_BRIDGE = /^troupe[0-9a-f]{9}$/;
 const ROUTES_SHOWN = 3;
@@ -29,7 +29,7 @@ export async function routeChecks(
   );
   const foreign = withoutTroupe(routes);
   const checks: Check[] = [];
-  // Nodes avoid the routes of the main table when they claim a range.
+  // Nodes avoid the routes of the main table when they allocate a pod range.
   const main = routes.filter(({ table }) => table === undefined);
   const isBlocked =
     !hasPodCidr &&

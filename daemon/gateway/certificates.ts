@@ -1,6 +1,6 @@
-// Who vouches for the HTTPS API and for those who ask it: an authority that follows from the cluster's keys. Every
-// host that has those makes the same one, so that one kubeconfig is good for all of them, and nothing more is handed
-// round. It is another than the one of the nats-servers: what those or the machines prove themselves with is nothing
+// The certificates of the Kubernetes API and its clients. Their authority is derived from the cluster's keys, so every
+// host with those keys gets the same one: one kubeconfig works for all hosts, and no further secret is distributed. It
+// is separate from the NATS servers' authority, so their certificates and the machines' credentials are not accepted
 // here.
 import { existsSync, readFileSync } from 'node:fs';
 import { ADMINISTRATORS } from '../../schemas/access/user.ts';
@@ -16,16 +16,19 @@ import type { Place, Plan } from '../place.ts';
 export const PROXY_NAME = 'front-proxy-client';
 const DAY_MS = 86_400_000;
 const AUTHORITY_MS = 3_650 * DAY_MS;
-/** Made anew each day by a host that runs; a kubeconfig that was copied elsewhere is good for so long. */
+/** A running host reissues the certificates daily. A copy of the kubeconfig stays valid for this long. */
 const CERTIFICATE_MS = 365 * DAY_MS;
-/** Names by which pods know the API. */
+/** The labels of the DNS names by which pods reach the API. */
 const NAMES = ['kubernetes', 'default', 'svc', 'cluster', 'local'];
 
-/** What the authority follows from; undefined where the keys of the cluster are not. Errors: `SETUP`. */
+/**
+ * Returns the secret from which the authority is derived, or undefined if this machine has no cluster keys. Errors:
+ * `SETUP`.
+ */
 export function secretOf({ nats, apiKey }: Place, plan: Plan | undefined): string | undefined {
   const seeds = readSeeds(nats);
   if (seeds) return seeds.operator;
-  // On NATS servers that know passwords there are no keys: whoever begins the cluster makes one for this.
+  // With password-based NATS servers there are no cluster keys, so the first machine generates a secret instead.
   if (!plan || plan.joined) return undefined;
   if (!existsSync(apiKey)) writePrivate(apiKey, newCredentials().pass);
   return readFileSync(apiKey, 'utf8');
@@ -40,7 +43,7 @@ export interface ApiCertificates {
   readonly administrator: Certified;
 }
 
-/** `addresses`: where the server is reached. */
+/** `addresses` are the IP addresses and DNS names that the server certificate must cover. */
 export async function certificatesFor(
   secret: string,
   cluster: string,

@@ -1,6 +1,6 @@
-// The Endpoints of the Service `kubernetes`: the gateways that other machines and pods reach. Each one enters itself,
-// looks now and then whether it still stands there, and takes out those that do not answer any more, since a host that
-// was killed cannot do so itself. EndpointSlices follow by themselves.
+// Maintains the Endpoints of the `kubernetes` Service, which list the gateways that pods and other machines can reach.
+// Each gateway adds its own address and periodically restores it. It also removes unresponsive gateways, because a
+// killed host cannot remove itself. The EndpointSlices are mirrored from the Endpoints.
 import { lookup } from 'node:dns/promises';
 import { connect } from 'node:net';
 import type { Client } from '../../messaging/client/index.ts';
@@ -12,9 +12,9 @@ import type { EndpointSubset, Endpoints } from '../../schemas/service/endpoints.
 const NAME = 'default/kubernetes';
 const LOOK_MS = 15_000;
 const ANSWER_MS = 2_000;
-/** Looks in a row at which one has not answered before it is taken out. */
+/** Consecutive failed probes after which a gateway is removed. */
 const MOST_SILENT = 3;
-/** Gateways that begin at the same moment overtake each other. */
+/** Gateways that start at the same time conflict on their updates. */
 const MOST_ATTEMPTS = 20;
 
 export interface Announced {
@@ -23,9 +23,9 @@ export interface Announced {
   readonly trace: Trace;
   readonly address: string;
   readonly port: number;
-  /** How often it looks. Default 15,000. */
+  /** The reconcile interval. Default: 15,000. */
   readonly lookMs?: number;
-  /** Whether another one answers; default: whether somebody listens there. */
+  /** Probes another gateway. Default: a TCP connection attempt. */
   readonly isThere?: (place: Address) => Promise<boolean>;
 }
 
@@ -34,7 +34,9 @@ export interface Address {
   readonly port: number;
 }
 
-/** Until what it returns is called, which resolves when the entry is gone. */
+/**
+ * Keeps the gateway's address published. Returns a function that stops this and resolves once the address is removed.
+ */
 export function announce(announced: Announced): () => Promise<void> {
   const ending = new AbortController();
   const kept = keepEntered(announced, ending.signal).catch((error: unknown) => {
@@ -53,7 +55,7 @@ async function keepEntered(announced: Announced, signal: AbortSignal): Promise<v
   const { isThere = (other) => answers(clock, other) } = announced;
   const { address: ip } = await lookup(address);
   const own = { ip, port };
-  /** Looks in a row at which each has not answered. */
+  /** Consecutive failed probes, by address. */
   const silent = new Map<string, number>();
   while (!signal.aborted) {
     try {
@@ -71,7 +73,7 @@ async function keepEntered(announced: Announced, signal: AbortSignal): Promise<v
   await change(client, (now) => without(now, own));
 }
 
-/** Resolves to the other ones. */
+/** Adds this gateway's address, and resolves to the addresses of the others. */
 async function enter(client: Client, own: Address): Promise<Address[]> {
   const places = await change(client, (now) => {
     const isThere = now.some(({ ip, port }) => ip === own.ip && port === own.port);
@@ -80,7 +82,7 @@ async function enter(client: Client, own: Address): Promise<Address[]> {
   return without(places, own);
 }
 
-/** Written only when it changes something, and anew when somebody else was faster. */
+/** Updates the Endpoints if the addresses change, and retries on conflict. */
 async function change(client: Client, to: (places: Address[]) => Address[]): Promise<Address[]> {
   for (let attempt = 1; ; attempt += 1) {
     const current = await client.get('endpoints', NAME).catch((error: unknown) => {
@@ -106,14 +108,14 @@ function without(places: readonly Address[], { ip, port }: Address): Address[] {
   return places.filter((place) => place.ip !== ip || place.port !== port);
 }
 
-/** Exported for its spec. */
+/** Lists the addresses in an Endpoints object. Exported for its spec. */
 export function placesIn(endpoints: Pick<Endpoints, 'subsets'> | undefined): Address[] {
   return (endpoints?.subsets ?? []).flatMap(({ addresses = [], ports = [] }) =>
     ports.flatMap(({ port }) => addresses.map(({ ip }) => ({ ip, port }))),
   );
 }
 
-/** Those with the same port together. Exported for its spec. */
+/** Builds the Endpoints object, with one subset per port. Exported for its spec. */
 export function endpointsOf(places: readonly Address[], resourceVersion?: string): KubeObject {
   const ports = [...new Set(places.map(({ port }) => port))].sort((left, right) => left - right);
   const subsets: EndpointSubset[] = ports.map((port) => ({
@@ -124,7 +126,7 @@ export function endpointsOf(places: readonly Address[], resourceVersion?: string
   return { apiVersion: 'v1', kind: 'Endpoints', metadata, subsets };
 }
 
-/** Whether somebody listens there. */
+/** Resolves to true if the address accepts a TCP connection. */
 function answers(clock: Clock, { ip, port }: Address): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host: ip, port });

@@ -15,7 +15,7 @@ const REPUBLISH_MS = 365 * 86_400_000;
 
 type Authority = {
   readonly certificate: string;
-  /** An embedded cluster's, which lasts as long as its process. */
+  /** True for an embedded cluster's authority, which lasts only as long as its process. */
   readonly isTemporary: boolean;
 };
 

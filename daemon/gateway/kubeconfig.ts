@@ -3,7 +3,7 @@ import { stringify } from 'yaml';
 import { parseDocuments } from '../../schemas/manifest.ts';
 import type { ApiCertificates } from './certificates.ts';
 
-/** Names in it are the cluster's own, so that several can be merged. */
+/** Entry names include the cluster's name, so that several kubeconfigs can be merged. */
 export function kubeconfigText(cluster: string, server: string, certificates: ApiCertificates): string {
   const { authority, administrator } = certificates;
   const name = `troupe-${cluster}`;

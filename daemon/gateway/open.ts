@@ -1,5 +1,5 @@
-// The HTTPS API of a host: opened beside it when it is ready, and kept open. What goes wrong here is told in the log
-// and tried again, and never the host's end.
+// Runs a host's gateway, which serves the Kubernetes API over HTTPS once the host is ready. Failures are logged and
+// retried, and never stop the host.
 
 import { existsSync, readFileSync } from 'node:fs';
 import type { Gateway, Tls } from '../../gateway/index.ts';
@@ -16,14 +16,14 @@ import { acceptTunnels, publishAuthority, serviceAddresses } from './in-cluster.
 import { kubeconfigText } from './kubeconfig.ts';
 
 const LOOPBACK = '127.0.0.1';
-/** Kubernetes' own, where others are to find it. */
+/** Kubernetes' standard port, the default when the API is exposed to other machines. */
 const PORT = 6443;
 const FIRST_RETRY_MS = 250;
 const MOST_RETRY_MS = 30_000;
-/** A port of ours that is still taken after so many attempts is somebody else's now. */
+/** If the previous port is still in use after this many attempts, a new one is chosen. */
 const PATIENT_ATTEMPTS = 5;
 const RENEW_MS = 86_400_000;
-/** A request of kubectl is told so soon that the cluster does not answer. */
+/** The timeout after which kubectl gets an error if the cluster does not respond. */
 const REQUEST_MS = 10_000;
 /** Longer than the longest timeout of a webhook. */
 const PENDING_WRITE_MS = 34_000;
@@ -33,13 +33,13 @@ export interface OpenGatewayOptions {
   readonly directory: string | undefined;
   readonly cluster: string;
   readonly world: World;
-  /** Where others reach it; absent: as the plan says, or this machine alone. */
+  /** The address to expose the API on. Default: the plan's, or else loopback. */
   readonly listen?: Plan['apiListen'];
-  /** Aborted when the host has ended, however it did: then this ends, too. */
+  /** Aborted when the host exits for any reason, which also stops the gateway. */
   readonly signal: AbortSignal;
 }
 
-/** Undefined where the keys of the cluster are not. Never throws: a host does without it. */
+/** Returns undefined if this machine has no cluster keys. Never throws, because a host can run without a gateway. */
 export function openGateway(options: OpenGatewayOptions): { stop(): Promise<void> } | undefined {
   const { directory, cluster, world, signal } = options;
   if (directory === undefined) return undefined;
@@ -75,7 +75,7 @@ interface Kept {
   readonly signal: AbortSignal;
 }
 
-/** Resolves when `signal` is aborted and everything is closed. */
+/** Serves until `signal` is aborted, and resolves once everything is closed. */
 async function keepOpen(kept: Kept): Promise<void> {
   const { cluster, world, signal, place } = kept;
   const { clock, trace } = world;
@@ -106,7 +106,7 @@ async function keepOpen(kept: Kept): Promise<void> {
       await clock.sleep(RENEW_MS, signal);
     }
     closeTunnels();
-    // The cluster may be ending, too.
+    // The cluster may be stopping too, so the wait for the Endpoints update is limited.
     await Promise.all([gateway.close(), within(clock, WITHDRAW_MS, Promise.resolve(withdraw?.()))]);
   } finally {
     await client.close();
@@ -122,7 +122,7 @@ interface Opened {
 async function open(kept: Kept, client: Client, attempt: number): Promise<Opened> {
   const { place, cluster, world, secret, listen } = kept;
   const { clock, random, trace, tracer } = world;
-  // Loaded here, since a host is to serve its actors before anything else.
+  // Loaded lazily, so that a starting host serves its actors first.
   const { startGateway } = await import('../../gateway/index.ts');
   const address = listen?.address ?? LOOPBACK;
   const addresses = [address, ...(await serviceAddresses(client))];
@@ -137,7 +137,7 @@ async function open(kept: Kept, client: Client, attempt: number): Promise<Opened
   return { gateway, address, certificates };
 }
 
-/** Tries until it can be done; resolves to undefined when `signal` is aborted before. */
+/** Retries `work` with backoff until it succeeds. Resolves to undefined if `signal` is aborted first. */
 async function persistently<T>(
   { world: { clock, trace }, signal }: Kept,
   failure: string,
@@ -160,7 +160,7 @@ function tlsOf({ server, authority, proxyClient }: ApiCertificates): Tls {
   return { ...server, proxyClient, clientAuthority: authority };
 }
 
-/** The port of the time before; 0 when there was none. */
+/** Returns the port of the previous run, or 0 if there was none. */
 function portIn({ apiPort }: Place): number {
   const port = existsSync(apiPort) ? Number(readFileSync(apiPort, 'utf8')) : 0;
   return Number.isInteger(port) && port > 0 && port <= 65_535 ? port : 0;

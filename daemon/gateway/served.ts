@@ -1,19 +1,19 @@
-// Whether the Kubernetes API is served from a directory: its host writes the kubeconfig when it is.
+// Detects that a state directory's host serves the Kubernetes API, by the kubeconfig that the host then writes.
 import { existsSync, rmSync } from 'node:fs';
 import type { Clock } from '../../messaging/ports.ts';
 import type { Place } from '../place.ts';
 import { roleProcesses } from '../roles.ts';
 
-/** The host opens it as soon as it is ready, which it is by now. */
+/** The host is already ready at this point, and starts its gateway right away. */
 const WITHIN_MS = 10_000;
 const LOOK_MS = 25;
 
-/** Before anything is started: a kubeconfig from before would tell of a gateway that is not there yet. */
+/** Call before starting a host. A stale kubeconfig would signal a gateway that is not running yet. */
 export function notServedYet({ directory, kubeconfig }: Place): void {
   if (!roleProcesses(directory).some(({ role }) => role === 'host')) rmSync(kubeconfig, { force: true });
 }
 
-/** Resolves to false when it is not served in time. */
+/** Resolves to false if the API is not served within the timeout. */
 export async function untilServed(
   { kubeconfig }: Place,
   clock: Clock,

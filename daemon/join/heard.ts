@@ -1,5 +1,5 @@
-// Whether the cluster has what has joined: a node that is Ready, a host that serves. Asks as the one that
-// joined, with what that may.
+// Waits until a machine that joined is active in the cluster: its node is Ready, or its host is serving. The checks use
+// the machine's own credential and permissions.
 
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { Wire } from '../../actors/node/agent/api/wire.ts';
@@ -24,7 +24,7 @@ export interface HeardOptions {
   readonly name: string;
   readonly place: Place;
   readonly clock: Clock;
-  /** True when it is in vain to wait any longer. */
+  /** Returns true when the wait should be abandoned. */
   readonly isOver: () => boolean;
 }
 
@@ -56,7 +56,7 @@ async function nodeIsReady(nats: NatsWorld, options: HeardOptions): Promise<bool
   return false;
 }
 
-/** Every host answers for itself as a member of the cluster's micro service. */
+/** Every host replies to the ping of the cluster's NATS micro service. */
 async function hostServes(
   { bus }: NatsWorld,
   { name, clock, context, isOver }: HeardOptions,

@@ -1,6 +1,6 @@
-// Joins this machine to a cluster by a token: makes a key that never leaves it, asks for a credential for that key, and
-// leaves context and credential behind, private, for the process that is to run. A machine that joined before, or was
-// interrupted while it asked, keeps its key, which proves that the name is its own.
+// Joins this machine to a cluster with a token. It generates a key that never leaves the machine, requests a credential
+// for that key, and saves the credential and the context in private files for the host or agent. A machine that joined
+// before, or was interrupted while joining, reuses its key, which proves that it owns its name.
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Joined } from '../../actors/cluster/joining/desk.ts';
@@ -28,13 +28,13 @@ export interface JoinOptions {
   readonly role: JoinRole;
   readonly name: string;
   readonly place: Place;
-  /** Where the way to the cluster is written. Default: the place's own. */
+  /** Where to write the context file. Default: in the state directory. */
   readonly contextFile?: string;
   readonly clock: Clock;
   readonly signal: AbortSignal;
 }
 
-/** Errors: `UNAUTHORIZED` for a token that stands for nothing, `ALREADY_EXISTS`, `UNAVAILABLE`. */
+/** Errors: `UNAUTHORIZED` for an invalid token, `ALREADY_EXISTS`, `UNAVAILABLE`. */
 export async function joinCluster(options: JoinOptions): Promise<void> {
   const { token, role, place, contextFile = place.context } = options;
   const creds = credsOf(place, role);
@@ -49,7 +49,7 @@ export async function joinCluster(options: JoinOptions): Promise<void> {
   await saveContext(contextFile, { cluster, server: servers.join(','), creds, ca });
 }
 
-/** Whether there is a credential from before that is good yet, as far as can be told from here. */
+/** Returns true if a saved credential exists and has not expired. It cannot detect a revocation. */
 export function hasJoined(place: Place, role: JoinRole, now: number): boolean {
   const creds = credsOf(place, role);
   if (!existsSync(creds)) return false;
@@ -60,7 +60,7 @@ export function hasJoined(place: Place, role: JoinRole, now: number): boolean {
 const credsOf = ({ directory }: Place, role: JoinRole) => join(directory, `${role}.creds`);
 const keyFile = ({ directory }: Place, role: JoinRole) => join(directory, `${role}.nk`);
 
-/** Kept before anything is asked for: when the answer is lost, the one who asks again is the same. */
+/** The key is saved before the request, so that a retry after a lost reply has the same identity. */
 function keptKey(place: Place, role: JoinRole): UserKeys {
   const creds = credsOf(place, role);
   if (existsSync(creds)) return readCreds(readFileSync(creds, 'utf8'), creds);
@@ -103,7 +103,7 @@ async function connected({ token, clock }: JoinOptions, creds: string): Promise<
     const options = { name: 'troupe join', clock, random: systemRandom(), trace: silentTrace };
     return await connectNats({ ...options, servers, ca, creds, connectTimeoutMs: CONNECT_MS });
   } catch (error) {
-    // NATS says of an expired credential no more than that it is refused.
+    // NATS rejects an expired credential without giving the reason.
     if (!hasCode(error, 'UNAUTHORIZED') || expiresAt > clock.now()) throw error;
     throw new TroupeError('UNAUTHORIZED', 'the token has expired: ask for a new one', { cause: error });
   }

@@ -1,6 +1,5 @@
-// Renews the credential of a process that joined, over its own connection, when half of its time is over. What is
-// written is read at the next connection: when the server ends the one whose credential has run out, it comes back
-// with this.
+// Renews the credential of a joined process over its own connection, halfway through the credential's lifetime. When
+// the old credential expires, the server closes the connection, and the process reconnects with the new file.
 
 import { existsSync, readFileSync } from 'node:fs';
 import type { Joined } from '../../actors/cluster/joining/desk.ts';
@@ -16,12 +15,12 @@ import { keepSigned, systemCredsBeside } from './signed.ts';
 const ANSWER_MS = 5_000;
 const FIRST_RETRY_MS = 500;
 const MOST_RETRY_MS = 60_000;
-/** The longest that is waited at a time: a machine that slept must notice. */
+/** The longest single sleep, so that a machine that was suspended notices a due renewal. */
 const LONGEST_MS = 3_600_000;
 
 export interface RenewalOptions {
   readonly context: Context;
-  /** Where the context lies: what is heard of the servers is written there. */
+  /** The context file, which is updated with the server addresses in each renewal reply. */
   readonly contextFile: string;
   readonly member: Member;
   readonly bus: Bus;
@@ -30,7 +29,7 @@ export interface RenewalOptions {
   readonly signal: AbortSignal;
 }
 
-/** Until `signal` is aborted; at once for a credential that never ends, or none. Never throws. */
+/** Runs until `signal` is aborted. Returns immediately if there is no credential or it never expires. Never throws. */
 export async function keepCredential(options: RenewalOptions): Promise<void> {
   const { context, clock, trace, signal, member } = options;
   const { creds } = context;
@@ -56,7 +55,7 @@ export async function keepCredential(options: RenewalOptions): Promise<void> {
   }
 }
 
-/** Milliseconds to the middle of its life; undefined when it never ends. */
+/** Returns the milliseconds until half of the credential's lifetime has passed, or undefined if it never expires. */
 function untilDue(creds: string, now: number): number | undefined {
   const { expiresAt, issuedAt } = readCreds(readFileSync(creds, 'utf8'), creds);
   return expiresAt === undefined ? undefined : issuedAt + (expiresAt - issuedAt) / 2 - now;

@@ -1,4 +1,5 @@
-// Asks the hosts that have the keys of the cluster. One that has just died may be asked first: then another is.
+// Sends a request to a host that holds the cluster's signing keys. Retries, because the first attempt may reach a host
+// that has just crashed.
 import { askOne } from '../../actors/cluster/joining/reception.ts';
 import type { Bus, Clock } from '../../messaging/ports.ts';
 import { subjectsOf } from '../../messaging/subjects.ts';
@@ -15,7 +16,7 @@ export interface Asking {
   readonly context: Context;
 }
 
-/** Errors: `SETUP` where nobody can sign; `UNAVAILABLE` when none answers; what the host refuses. */
+/** Errors: `SETUP` if the cluster has no signing keys; `UNAVAILABLE` if no host replies; the host's own errors. */
 export async function askSigner(
   { bus, clock, context }: Asking,
   verb: string,

@@ -1,6 +1,5 @@
-// What happens on a machine that joins: the credential is asked for, a plan is written, and a supervisor in the
-// background runs the one part that this machine is to be; then it is waited for until the cluster has it. `down`
-// takes it away.
+// Starts a joining machine: requests the credential, writes a plan, starts a background supervisor for the host or
+// agent, and waits until it is active in the cluster. `down` removes it again.
 
 import { existsSync } from 'node:fs';
 import { connectNats } from '../../messaging/nats/index.ts';
@@ -20,22 +19,22 @@ import { joinPreflight } from './preflight.ts';
 import type { JoinToken } from './token-text.ts';
 
 export interface StartJoinedOptions extends Omit<JoinOptions, 'place' | 'token'> {
-  /** Not needed where this machine has joined before. */
+  /** Not needed if this machine has joined before. */
   readonly token: JoinToken | undefined;
   readonly directory: string;
   readonly plan: Settings;
   readonly withinMs: number;
-  /** Told what happens, in a sentence. */
+  /** Receives progress messages. */
   readonly say: (line: string) => void;
 }
 
 export interface Started {
   readonly cluster: string;
-  /** True when it had joined before and is what it was. */
+  /** True if the machine had joined before and reused its credential. */
   readonly again: boolean;
 }
 
-/** Errors: those of joining; `TIMEOUT` with the last words of what does not come up. */
+/** Errors: those of joining; `TIMEOUT`, with the end of the logs, if the process does not become ready. */
 export async function startJoined(options: StartJoinedOptions): Promise<Started> {
   const { directory, role, name } = options;
   const former = readPlan(placeOf(directory));
@@ -62,7 +61,10 @@ export async function startJoined(options: StartJoinedOptions): Promise<Started>
   return { cluster: readPlan(place)!.cluster, again };
 }
 
-/** Whether the credential from before is good. A cluster that is away does not tell, and is waited for by what runs. */
+/**
+ * Checks the saved credential. If the cluster is unreachable it is assumed valid, and the started process waits for the
+ * cluster.
+ */
 async function isStillIn({ directory, role, name, token, clock }: StartJoinedOptions): Promise<boolean> {
   const place = placeOf(directory);
   const context = await loadContext(place.context);
@@ -99,7 +101,7 @@ async function joinAnew(options: StartJoinedOptions): Promise<void> {
   try {
     await joinCluster({ ...options, token, place });
   } catch (error) {
-    // Nothing stays of a machine that was not let in.
+    // A failed join leaves no files behind.
     if (isNew) await removeStateFiles(place.directory, { joined: { role } }, []);
     throw error;
   }
@@ -114,7 +116,7 @@ async function joinAnew(options: StartJoinedOptions): Promise<void> {
   });
 }
 
-/** Starts what keeps it running, and waits until the cluster has it. */
+/** Starts the supervisor, and waits until the host or node is active in the cluster. */
 async function untilHeard(options: StartJoinedOptions, place: Place): Promise<void> {
   const { role, name, clock, signal, withinMs } = options;
   const supervisor = spawnRole('up', [SUPERVISE], place);

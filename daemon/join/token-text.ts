@@ -1,12 +1,12 @@
-// A token as a person carries it from one machine to another: one line of text that holds where the cluster is, how to
-// know its servers, and a credential that may only ask to join. Whoever has it can join: it is a secret.
+// Encodes a join token as one line of text that a user copies to another machine. It holds the cluster's addresses, the
+// CA certificate, and a credential that permits only a join request. Anyone who has it can join, so it is a secret.
 import { TroupeError } from '../../schemas/errors.ts';
 
 export interface JoinToken {
   readonly cluster: string;
   /** Addresses of the NATS servers. */
   readonly servers: readonly string[];
-  /** Certificate of the authority, as PEM; absent for servers that only listen on loopback. */
+  /** The CA certificate as PEM. Absent for servers that listen only on loopback. */
   readonly ca?: string;
   readonly id: string;
   /** The text of a `.creds` file. */
@@ -20,7 +20,7 @@ export function tokenText(token: JoinToken): string {
   return PREFIX + Buffer.from(JSON.stringify(token)).toString('base64url');
 }
 
-/** Errors: `BAD_REQUEST`; the text is never quoted. */
+/** Errors: `BAD_REQUEST`. The message never quotes the token. */
 export function readTokenText(text: string): JoinToken {
   const trimmed = text.trim();
   if (!trimmed.startsWith(PREFIX) || trimmed.length > LONGEST) throw rubbish();

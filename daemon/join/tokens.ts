@@ -1,5 +1,5 @@
-// Has tokens made, lists and revokes them, from any machine of an administrator. The token's secret is made here,
-// handed out once and kept nowhere; a host that has the keys of the cluster signs for it.
+// Creates, lists and deletes join tokens, from any machine with administrator credentials. A token's secret is
+// generated here, returned once and never stored. A host with the cluster's signing keys signs it.
 import { createHash } from 'node:crypto';
 import { type Token, type TokenSpec, tokenKey, tokenOf } from '../../actors/cluster/joining/token.ts';
 import type { SignedToken } from '../../actors/cluster/joining/trust-desk.ts';
@@ -24,7 +24,7 @@ export interface TokenMaker {
   readonly context: Context;
 }
 
-/** Errors: `UNAVAILABLE` when no host answers that has the keys. */
+/** Errors: `UNAVAILABLE` if no host with the signing keys replies. */
 export async function createToken(maker: TokenMaker, spec: TokenSpec): Promise<MadeToken> {
   const { publicKey, seed } = newUser();
   const id = createHash('sha256').update(publicKey).digest('hex').slice(0, ID_LENGTH);
@@ -34,13 +34,13 @@ export async function createToken(maker: TokenMaker, spec: TokenSpec): Promise<M
   return { id, text: tokenText({ cluster, servers: all, ca, id, creds: credsText(jwt, seed) }) };
 }
 
-/** All there are, those that expired too, the oldest first. */
+/** Lists all tokens, including expired ones, oldest first. */
 export async function listTokens(bucket: Bucket): Promise<Token[]> {
   const tokens = (await listKept(bucket, 'tokens')).map(tokenOf);
   return tokens.sort((left, right) => left.createdAt.localeCompare(right.createdAt));
 }
 
-/** Nobody joins by it any more; who has joined stays. Errors: `NOT_FOUND`. */
+/** Prevents further joins with the token. Machines that already joined are unaffected. Errors: `NOT_FOUND`. */
 export async function deleteToken(bucket: Bucket, id: string): Promise<void> {
   const missing = `tokens "${id}" not found`;
   if (!/^[0-9a-f]{1,64}$/.test(id)) throw new TroupeError('NOT_FOUND', missing);

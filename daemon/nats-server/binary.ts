@@ -1,14 +1,17 @@
-// Finds nats-server on this machine and asks it for its version.
+// Finds the nats-server binary on this machine and reads its version.
 import { execFile } from 'node:child_process';
 import { accessSync, constants, statSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 
-/** Where distributions put it although a user's PATH often leaves it out. */
+/** Standard install locations that a user's PATH often omits. */
 const USUAL = ['/usr/sbin', '/usr/local/sbin', '/usr/local/bin'];
 const VERSION_TIMEOUT_MS = 5_000;
 
-/** `NATS_SERVER` or the first `nats-server` on PATH; SETUP with the cure when there is none. */
+/**
+ * Returns `NATS_SERVER` or the first `nats-server` on PATH. Errors: `SETUP`, with install instructions, if there is
+ * none.
+ */
 export function findServer(environment: NodeJS.ProcessEnv, usual: readonly string[] = USUAL): string {
   const given = environment.NATS_SERVER;
   if (given) {
@@ -26,7 +29,7 @@ export function findServer(environment: NodeJS.ProcessEnv, usual: readonly strin
   );
 }
 
-/** `2.9.10` */
+/** Resolves to a version such as `2.9.10`. */
 export function versionOf(program: string): Promise<string> {
   return new Promise((resolve, reject) => {
     execFile(program, ['--version'], { timeout: VERSION_TIMEOUT_MS }, (cause, output) => {

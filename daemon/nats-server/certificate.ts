@@ -57,7 +57,7 @@ export function newServerCertificate(
   return issue({ usage: 'server', name: hosts[0]!, hosts, now, lifeMs }, authority);
 }
 
-/** True when the certificate was signed by the authority, fits the names, and is good for longer than `spareMs`. */
+/** True if the authority signed the certificate, it covers the names, and it stays valid for more than `spareMs`. */
 export function isGood(
   certificate: string,
   authority: Certified,
@@ -90,7 +90,7 @@ function newKeys() {
   return generateKeyPairSync('ec', { namedCurve: 'P-256' });
 }
 
-/** A number drawn from the secret is a private key unless it is too large, which one in four thousand million is. */
+/** Derives a P-256 key from the secret. About one derived number in four billion is too large, and is derived again. */
 function keysFrom(secret: string, name: string): { publicKey: KeyObject; privateKey: KeyObject } {
   const curve = createECDH('prime256v1');
   for (let attempt = 0; ; attempt += 1) {

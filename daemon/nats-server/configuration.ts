@@ -1,5 +1,5 @@
-// The files of a private nats-server: one directory only its owner may enter, holding the configuration with its
-// random password or its trust, the store, the log, and what a later start needs to find the same server again.
+// The files of a private nats-server, in one directory that only its owner can access: the configuration with a random
+// password or the trusted operator, the store, the log, and the settings that a restart reuses.
 
 import { randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -10,13 +10,13 @@ import type { TrustTexts } from '../../messaging/nats/trust.ts';
 import { type Permissions, SYSTEM_PERMISSIONS } from '../../messaging/permissions.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
-/** How to get in: by password, or by a file of credentials, over TLS when an authority is named. */
+/** Client credentials: a password or a `.creds` file. With `ca`, the connection uses TLS. */
 export interface Credentials {
   readonly user?: string;
   readonly pass?: string;
   /** Path of a `.creds` file. */
   readonly creds?: string;
-  /** Certificate of the authority, as PEM. */
+  /** The CA certificate, as PEM. */
   readonly ca?: string;
 }
 
@@ -25,25 +25,28 @@ export interface Password {
   readonly pass: string;
 }
 
-/** What is remembered between starts. */
+/** The settings that are saved between starts. */
 export interface Remembered {
   readonly port: number;
   // COMPAT(0.1.0): missing in state from builds before this release.
-  /** Where it listens; of servers from before, loopback. */
+  /** The listen address. Absent in files of earlier releases, which means loopback. */
   readonly host?: string;
-  /** Of a server that knows passwords. */
+  /** Set if the server uses password authentication. */
   readonly credentials?: Password;
 }
 
-/** How a server finds the others of its cluster, and how they know each other. The same for all but for the place. */
+/**
+ * How a server routes to and authenticates with the others in its NATS cluster. Only the address differs between
+ * servers.
+ */
 export interface ClusterSettings {
   readonly name: string;
-  /** Where the others reach this server. Default: its own host. */
+  /** The address on which this server accepts routes. Default: its client address. */
   readonly host?: string;
   readonly port: number;
-  /** `host:port` of the others; this server's own place may be among them. */
+  /** The `host:port` of the other servers. It may include this server's own. */
   readonly routes: readonly string[];
-  /** Known to the servers of this cluster and to nobody else. */
+  /** The route credentials, shared only among the servers of this cluster. */
   readonly credentials: Password;
 }
 
@@ -55,18 +58,18 @@ export interface ConfigurationInput extends Remembered {
   readonly encrypted?: boolean;
   /** The address is temporary and is not remembered. */
   readonly maintenance?: boolean;
-  /** Of a server that knows passwords: who may ask it what it is. */
+  /** With password authentication: the system account user, which may query the server. */
   readonly system?: Password;
   readonly cluster?: ClusterSettings;
-  /** Of a server that knows signed credentials. */
+  /** Set if the server uses signed credentials (JWTs). */
   readonly trust?: TrustTexts;
-  /** Paths of what it proves itself with, to clients and to the other servers, and of who vouches for those. */
+  /** Paths of the server's certificate, key and CA certificate, used for both clients and routes. */
   readonly tls?: { readonly certificate: string; readonly key: string; readonly authority: string };
 }
 
 /**
- * How soon a server that was away hears of what was revoked meanwhile, and how long one asks the others for an account
- * that it does not know: it has all there are, so it is a stranger's.
+ * `interval` is how soon a server that was offline receives the revocations it missed. `timeout` limits the lookup of
+ * an unknown account on other servers; it is short because all valid accounts are preloaded.
  */
 const RESOLVER_TIMES = 'interval: "2s", timeout: "200ms"';
 
@@ -80,27 +83,27 @@ export function pathsOf(directory: string) {
     remembered: join(directory, 'access.json'),
     store: join(directory, 'jetstream'),
     seeds: join(directory, 'trust.json'),
-    /** Accounts as the server knows them, kept by the server itself. */
+    /** The account JWTs, maintained by the server's resolver. */
     accounts: join(directory, 'accounts'),
-    /** Whom a server trusts that has no seeds itself. */
+    /** The operator and account JWTs of a server that has no seeds of its own. */
     issued: join(directory, 'issued.json'),
     authority: join(directory, 'ca.crt'),
     authorityKey: join(directory, 'ca.key'),
     certificate: join(directory, 'server.crt'),
     key: join(directory, 'server.key'),
-    /** Of a user, by what it is for. */
+    /** Returns the path of a user's credentials. */
     creds: (who: string) => join(directory, `${who}.creds`),
     log: join(directory, 'nats-server.log'),
     pid: join(directory, 'nats-server.pid'),
   };
 }
 
-/** Only this machine reaches it, so that nothing it says can be overheard elsewhere. */
+/** Returns true if only this machine can reach the address, so that its traffic needs no TLS. */
 export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || host.startsWith('127.');
 }
 
-/** As addresses are written before a port: those of IPv6 in brackets. */
+/** Puts an IPv6 address in brackets, as is required before a port. */
 export function bracketed(host: string): string {
   return host.includes(':') ? `[${host}]` : host;
 }
@@ -162,7 +165,7 @@ export function writeConfiguration(paths: Paths, input: ConfigurationInput): voi
   );
 }
 
-/** `paths`: where the files lie on the server's machine. */
+/** `paths` are the file locations on the server's own machine. */
 export function configurationText(paths: Paths, input: ConfigurationInput): string {
   const sync = input.syncAlways ? '\n  sync_interval: always' : '';
   const key = input.encrypted ? '\n  key: $TROUPE_STORE_KEY' : '';
@@ -180,13 +183,14 @@ ${input.cluster ? clusterText(input.cluster, input) : ''}`;
 }
 
 /**
- * A server that stands still or is cut off keeps its connections, and what is asked over it is lost: its neighbours
- * find that out when it owes them answers for 1.5 s. So do they of clients, which come back. nats-server 2.9 does not
- * ping what it has written to within the interval, which therefore is shorter than the pauses between messages.
+ * A stalled or partitioned server keeps its connections open, and requests sent over them are lost. With these settings
+ * its peers close them after 1.5 s of unanswered pings. The same applies to clients, which reconnect. nats-server 2.9
+ * skips the ping on a connection that it wrote to within the interval, so the interval is shorter than the gaps between
+ * messages.
  */
 const PULSE = 'ping_interval: "50ms"\nping_max: 30\n';
 
-/** Servers of one cluster trust what comes over a route, so that nobody else may open one. */
+/** Servers trust everything that arrives over a route, so routes require authentication. */
 function clusterText(
   { name, host, port, routes, credentials }: ClusterSettings,
   { host: own, tls }: ConfigurationInput,
@@ -206,7 +210,7 @@ server_tags: [${quote(MANAGED_SERVER_TAG)}]
 ${PULSE}`;
 }
 
-/** The servers hand on to each other what they hear of an account, and keep it: a restart forgets no revocation. */
+/** The full resolver shares account updates between servers and stores them, so revocations survive a restart. */
 function accessText(
   { credentials, system, trust, tls }: ConfigurationInput,
   { accounts: folder }: Paths,
@@ -247,7 +251,7 @@ function quote(text: string): string {
   return `"${text}"`;
 }
 
-/** Whole or not at all, and never readable by others, not even for a moment. */
+/** Writes a file atomically. Other users can never read it, even briefly. */
 export function writePrivate(path: string, text: string): void {
   const draft = `${path}.${process.pid}.new`;
   writeFileSync(draft, text, { mode: 0o600 });

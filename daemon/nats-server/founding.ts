@@ -1,5 +1,6 @@
-// nats-servers for machines of their own, made before anything runs: one folder with the keys of the cluster, and for
-// each server one that is copied to its machine, with all that it needs and none of the keys. Starts nothing.
+// Generates the files for NATS servers on separate machines: one directory with the cluster's keys, and one per server
+// to copy to its machine. A server's directory has everything that it needs, and none of the signing keys. Starts
+// nothing.
 import { existsSync, mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -7,31 +8,31 @@ import { configurationText, hostPort, newCredentials, pathsOf, writePrivate } fr
 import { prepareTls, prepareTrust } from './trust-files.ts';
 
 export interface FoundingOptions {
-  /** Made when missing. */
+  /** Created if missing. */
   readonly directory: string;
   readonly cluster: string;
-  /** Addresses at which the servers reach each other, and everybody else them. */
+  /** The servers' addresses, for both routes and clients. */
   readonly hosts: readonly string[];
   readonly port: number;
   readonly routePort: number;
-  /** Where its folder will lie on each server's machine. */
+  /** The path of a server's directory on its own machine. */
   readonly installDirectory: string;
   readonly syncAlways: boolean;
   readonly now: number;
 }
 
 export interface Founded {
-  /** Directory of the keys, and of the administrator's credentials. */
+  /** The directory with the keys and the administrator's credentials. */
   readonly keys: string;
-  /** Of each server, in the order of the hosts. */
+  /** Each server's directory, in the order of `hosts`. */
   readonly folders: readonly string[];
-  /** Where clients reach them. */
+  /** The servers' client URLs. */
   readonly urls: readonly string[];
-  /** Certificate of the authority that they prove themselves by, as PEM. */
+  /** The CA certificate of the servers, as PEM. */
   readonly ca: string;
 }
 
-/** Errors: `SETUP` when the directory has keys already: everything that ever joined was signed with those. */
+/** Errors: `SETUP` if the directory already has keys, because they signed the credentials of every joined machine. */
 export async function foundServers(options: FoundingOptions): Promise<Founded> {
   const { directory, cluster, hosts, port, routePort, installDirectory, syncAlways, now } = options;
   const keys = pathsOf(join(directory, 'keys'));

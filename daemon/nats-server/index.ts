@@ -1,4 +1,4 @@
-// Runs private nats-servers, one or a cluster of them.
+// Runs private nats-servers, as a single server or as a cluster.
 export { findServer, versionOf } from './binary.ts';
 export {
   type ClusterSettings,

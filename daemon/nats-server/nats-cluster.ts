@@ -1,6 +1,6 @@
-// Private nats-servers that form one cluster on this machine, each in a directory of its own: for specs, measurements
-// and labs, with passwords or with signed credentials, whose keys lie beside them. What they share is kept between
-// starts in one private file. It resolves when JetStream has a leader and all servers have found each other.
+// Runs a cluster of private nats-servers on this machine, for specs, benchmarks and labs. Each server has its own
+// directory. They use passwords, or signed credentials whose keys are stored next to them. One private file keeps their
+// shared settings between starts. Startup completes when all routes are connected and JetStream has a leader.
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { decode } from '../../messaging/envelope.ts';
@@ -21,32 +21,32 @@ const ATTEMPTS = 3;
 
 export interface NatsClusterOptions
   extends Pick<NatsServerOptions, 'host' | 'syncAlways' | 'detached' | 'environment' | 'clock'> {
-  /** Private to this cluster; `1`, `2`, … in it are the servers'. */
+  /** Private to this cluster. The servers use the subdirectories `1`, `2`, …. */
   readonly directory: string;
   /** Default 3. */
   readonly servers?: number;
   /** Default `troupe`. */
   readonly name?: string;
-  /** With it users are signed for, and these have credentials; beyond loopback everything goes over TLS. */
+  /** Enables signed credentials, and issues one to each member. Addresses other than loopback use TLS. */
   readonly trust?: { readonly cluster: string; readonly members: readonly Member[] };
 }
 
 export interface NatsCluster {
   readonly servers: readonly NatsServer[];
-  /** All of them, as a client wants them. */
+  /** The client URLs of all servers. */
   readonly urls: readonly string[];
-  /** The administrator's. */
+  /** The administrator's credentials. */
   readonly credentials: Credentials;
-  /** Of a user of the servers' own account. */
+  /** The login of a system account user. */
   readonly system: Login;
-  /** Directory of the keys, where users are signed for. */
+  /** The directory of the signing keys. */
   readonly keys: string;
-  /** Path of the credentials of one who runs beside them. */
+  /** Returns the path of a local user's credentials. */
   creds(who: 'admin' | 'system' | Member): string;
   stop(): Promise<void>;
 }
 
-/** What the servers share, and where each is. */
+/** The servers' shared credentials, and each server's ports. */
 interface Shared {
   readonly credentials: Password;
   readonly system: Password;
@@ -54,7 +54,7 @@ interface Shared {
   readonly ports: readonly { readonly client: number; readonly route: number }[];
 }
 
-/** Errors: SETUP, as for one server; TIMEOUT when they do not find each other. */
+/** Errors: `SETUP`, as for a single server; `TIMEOUT` if the servers do not form a cluster. */
 export async function startNatsCluster(options: NatsClusterOptions): Promise<NatsCluster> {
   const { directory, servers: count = 3, clock = systemClock() } = options;
   mkdirSync(directory, { recursive: true, mode: 0o700 });
@@ -66,7 +66,7 @@ export async function startNatsCluster(options: NatsClusterOptions): Promise<Nat
     try {
       return await startAll(options, shared, clock);
     } catch (error) {
-      // Somebody else was quicker to take one of the free ports.
+      // Another process took one of the free ports first.
       const isTaken = hasCode(error, 'SETUP') && /address already in use/.test(error.message);
       if (kept || !isTaken || attempt >= ATTEMPTS) throw error;
     }
@@ -115,7 +115,7 @@ async function startAll(options: NatsClusterOptions, shared: Shared, clock: Cloc
   return { servers, urls, credentials, system, keys, creds: credsOf, stop };
 }
 
-/** The keys, those who run beside the servers, and what each server needs of them. */
+/** Generates the keys, the local users' credentials, and each server's trust files. */
 async function issueAll(
   { cluster, members }: NonNullable<NatsClusterOptions['trust']>,
   keys: string,
@@ -136,7 +136,7 @@ interface Reached {
   readonly clock: Clock;
 }
 
-/** Resolves when each server knows all others and JetStream has a leader. */
+/** Resolves when every server knows all the others and JetStream has a leader. */
 async function untilOne(host: string, { urls, credentials, clock }: Reached): Promise<void> {
   const ports = urls.map((url) => Number(new URL(url).port));
   const known = await eventually(clock, READY_MS, async () => {
@@ -187,7 +187,7 @@ function recallShared(file: string): Shared | undefined {
     if (shared.ports.length > 0 && shared.credentials.pass && shared.system.pass && shared.routes.pass)
       return shared;
   } catch {
-    // Told below.
+    // Reported below.
   }
   throw new TroupeError('SETUP', `${file} cannot be read: remove it to start a cluster with new credentials`);
 }

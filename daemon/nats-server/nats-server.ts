@@ -1,6 +1,6 @@
-// A private nats-server with JetStream, for those who bring none: started in a directory of its own, on loopback or,
-// with TLS, where other machines reach it, with credentials nobody else has. A server that still runs from the same
-// directory is adopted rather than started twice.
+// Runs a private nats-server with JetStream, for users who have no NATS of their own. It has its own directory and
+// credentials, and listens on loopback, or with TLS on an address that other machines can reach. A server that is
+// already running from the same directory is adopted instead of started again.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -30,7 +30,7 @@ import { eventually, freePort, greeting, hasExited, livingPid, send } from './pr
 import { spawnTracked } from './tracked-process.ts';
 import { prepareTls, prepareTrust, readIssued } from './trust-files.ts';
 
-/** JetStream reads its whole store before it answers. */
+/** JetStream reads its whole store before it responds. */
 const READY_MS = 20_000;
 /** With a `GOGC` of 50, Go collects when the heap has grown by half instead of doubled. */
 const SERVER_ENVIRONMENT = { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', GOGC: '50' };
@@ -108,9 +108,9 @@ type Access = Pick<ConfigurationInput, 'credentials' | 'trust' | 'tls'>;
 
 const LOOPBACK = '127.0.0.1';
 
-/** One process, from its start to its end. */
+/** The state of one server process. */
 interface Life {
-  /** Undefined for one that was adopted. */
+  /** Undefined for an adopted process. */
   readonly child?: ChildProcess;
   isOver: boolean;
 }
@@ -178,7 +178,7 @@ class PrivateServer implements NatsServer {
       this.port = fixed ?? (await freePort(this.#host));
       const reason = await this.#spawn();
       if (reason === undefined) return;
-      // Somebody was quicker to take the free port.
+      // Another process took the free port first.
       if (fixed !== undefined || !/address already in use/.test(reason) || attempt >= PORT_ATTEMPTS) {
         throw new TroupeError('SETUP', `nats-server failed to start: ${reason}`);
       }
@@ -198,7 +198,7 @@ class PrivateServer implements NatsServer {
     await this.start();
   }
 
-  /** Who is trusted and what the server proves itself with; settles how its neighbours get in. */
+  /** Prepares the server's authentication and TLS settings, and sets the credentials for local clients. */
   async #prepare(remembered: Remembered | undefined): Promise<Access> {
     const { trust } = this.#options;
     if (!trust) {
@@ -220,7 +220,10 @@ class PrivateServer implements NatsServer {
     return { trust: texts, tls };
   }
 
-  /** A server from before serves as it was configured: elsewhere or by password, it makes room for this one. */
+  /**
+   * Stops a running server that cannot be adopted, because its address or authentication mode differs or it is a
+   * maintenance server.
+   */
   async #endOther(remembered: Remembered | undefined): Promise<void> {
     const pid = livingPid(this.#paths, this.#program);
     if (pid === undefined) return;
@@ -250,7 +253,7 @@ class PrivateServer implements NatsServer {
     );
   }
 
-  /** Starts the process; returns why it did not come up, if so. */
+  /** Starts the process. Resolves to the reason if it fails to become ready. */
   async #spawn(): Promise<string | undefined> {
     const key = storeKey(this.#paths.directory)?.derive('store').toString('hex');
     writeConfiguration(this.#paths, {
@@ -296,14 +299,14 @@ class PrivateServer implements NatsServer {
     return eventually(this.#clock, READY_MS, async () => {
       if (this.#life.isOver) return true;
       const info = await greeting(this.#host, this.port);
-      // Somebody else's server may answer on the port that ours failed to take.
+      // Another server may respond on a port that this one failed to bind.
       return info?.jetstream === true && this.#isAlive();
     }).then((ended) => ended && this.#isAlive());
   }
 
   #isAlive(): boolean {
     const { child, isOver } = this.#life;
-    // A child is over when its exit was announced: only then are its port and files free.
+    // A child counts as alive until its exit event, because only then are its port and files released.
     if (child) return !isOver;
     return this.pid > 1 && !hasExited(this.pid, this.#paths, this.#program);
   }
@@ -317,7 +320,7 @@ class PrivateServer implements NatsServer {
     throw new TroupeError('INTERNAL', `nats-server (pid ${this.pid}) did not exit`);
   }
 
-  /** The reason as the server logged it. */
+  /** Returns the failure reason from the server's log. */
   #lastWords(): string {
     try {
       const lines = readFileSync(this.#paths.log, 'utf8').trim().split('\n');

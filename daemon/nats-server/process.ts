@@ -1,4 +1,4 @@
-// One process of nats-server: whether it lives, whether it answers, and its end, all within bounds.
+// Helpers for a nats-server process: finding its pid, probing its port, signalling it, and polling with a timeout.
 import { randomInt } from 'node:crypto';
 import { readFileSync, readlinkSync } from 'node:fs';
 import { connect, createServer } from 'node:net';
@@ -11,7 +11,7 @@ import { HAS_PROC, trackedPids } from './tracked-process.ts';
 const POLL_MS = 10;
 const PROBE_MS = 500;
 
-/** The pid in the pid file, when that process runs `program` with this directory's configuration. */
+/** Returns the pid in the pid file, if that process runs `program` with this directory's configuration. */
 export function livingPid(paths: Paths, program: string): number | undefined {
   let pid: number;
   try {
@@ -22,7 +22,7 @@ export function livingPid(paths: Paths, program: string): number | undefined {
   return Number.isInteger(pid) && pid > 1 && isOurs(pid, paths, program) ? pid : undefined;
 }
 
-/** A pid may have been given to another process since: the program and its arguments must be ours. */
+/** The pid may have been reused, so the program and its arguments must match too. */
 function isOurs(pid: number, paths: Paths, program: string): boolean {
   if (!HAS_PROC) return trackedPids(paths.directory, 'nats-server').includes(pid);
   try {
@@ -42,11 +42,11 @@ export function hasExited(pid: number, paths: Paths, program: string): boolean {
 
 export interface Greeting {
   readonly jetstream?: boolean;
-  /** Where clients reach the servers of the cluster. */
+  /** The client addresses of the servers in the NATS cluster. */
   readonly connect_urls?: readonly string[];
 }
 
-/** What the server says first to whoever connects, or undefined when nothing of that kind listens there. */
+/** Resolves to the INFO message that a server sends on connect, or to undefined if no NATS server listens there. */
 export function greeting(host: string, port: number): Promise<Greeting | undefined> {
   return new Promise((resolve) => {
     let text = '';
@@ -75,7 +75,7 @@ function parseInfo(line: string): Greeting | undefined {
   }
 }
 
-/** Polls until `check` holds; false when `withinMs` is over. */
+/** Polls until `check` is true. Resolves to false after `withinMs`. */
 export async function eventually(
   clock: Clock,
   withinMs: number,

@@ -1,6 +1,6 @@
-// New certificates for nats-servers on machines of their own, by the keys that were kept when they were made. One that
-// gets another address is configured for it, as are its neighbours, and keeps its name: by that the others know what it
-// has stored.
+// Reissues the certificates of NATS servers on separate machines, with the keys saved at their creation. If a server's
+// address changes, all configurations are updated. The server keeps its name, by which the others identify its
+// JetStream data.
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -8,16 +8,16 @@ import { bracketed, pathsOf, writePrivate } from './configuration.ts';
 import { renewTls } from './trust-files.ts';
 
 export interface RenewingOptions {
-  /** Where the servers' folders and the keys were made. */
+  /** The directory in which the keys and the servers' directories were generated. */
   readonly directory: string;
-  /** Addresses that the servers had when they were made or last renewed. */
+  /** The servers' addresses at their creation or last renewal. */
   readonly former: readonly string[];
-  /** Those that they are to have, in the same order. */
+  /** Their new addresses, in the same order. */
   readonly hosts: readonly string[];
   readonly now: number;
 }
 
-/** Resolves to the servers' folders. Errors: `SETUP`, with nothing written, when something of them is missing. */
+/** Resolves to the servers' directories. Errors: `SETUP`, with nothing written, if a required file is missing. */
 export async function renewServers({
   directory,
   former,
@@ -35,7 +35,7 @@ export async function renewServers({
   for (const [index, host] of hosts.entries()) {
     const paths = pathsOf(join(directory, host));
     mkdirSync(paths.directory, { recursive: true, mode: 0o700 });
-    // By its former address, too: so whoever has not heard of the new one takes it for a server of this cluster.
+    // The certificate also covers the old address, so that peers that only know that one still accept the server.
     await renewTls(paths, [...new Set([host, former[index]!])], now, keys);
     writePrivate(paths.configuration, moved(texts[index]!, moves));
     folders.push(paths.directory);
@@ -43,7 +43,7 @@ export async function renewServers({
   return folders;
 }
 
-/** Places are quoted, or end a quoted URL; whatever else its owner has changed stays. */
+/** Replaces addresses that are quoted or end a quoted URL. The user's other edits to the configuration are kept. */
 function moved(text: string, moves: ReadonlyMap<string, string>): string {
   return text.replace(/(?<=["@])[^"@\s]+(?=:\d+")/g, (host) => moves.get(host) ?? host);
 }

@@ -3,11 +3,11 @@
 import { statfsSync } from 'node:fs';
 import type { Clock } from '../../messaging/ports.ts';
 
-/** With less it counts as full. */
+/** Below this the disk counts as full. */
 const LEAST_BYTES = 1024 ** 2;
 const SAMPLE_MS = 10;
 
-/** False when hardly anything more can be written below the directory. */
+/** Returns false if the directory's file system is almost full. */
 export function hasRoom(directory: string): boolean {
   return freeBytes(directory) >= LEAST_BYTES;
 }

@@ -1,6 +1,6 @@
-// The keys of a cluster on the disk of the machine that began it: seeds, the authority for certificates, the
-// credentials of those who run beside the server. All private; whoever can read them is the cluster. They are made
-// once and kept, since everything that ever joined was signed with them.
+// Stores a cluster's keys on the machine that created it: the NKey seeds, the certificate authority, and the
+// credentials of local users. All files are private, because they grant full control of the cluster. The keys are
+// generated once and kept, since they signed the credentials of every joined machine.
 import { existsSync, mkdirSync, readFileSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -24,12 +24,12 @@ import { isLoopback, type Paths, pathsOf, prepareDirectory, writePrivate } from 
 const DAY_MS = 86_400_000;
 const AUTHORITY_MS = 3_650 * DAY_MS;
 const CERTIFICATE_MS = 90 * DAY_MS;
-/** A certificate is replaced when it has less time left. */
+/** A certificate is reissued when its remaining validity falls below this. */
 const SPARE_MS = 30 * DAY_MS;
-/** The account of a server that knows passwords only. */
+/** The global account, which a server with password authentication uses. */
 const FORMER_ACCOUNT = '$G';
 
-/** The seeds kept here, made when there are none. Errors: `SETUP` when they cannot be read. */
+/** Reads the stored seeds, or generates them if there are none. Errors: `SETUP` if they cannot be read. */
 export function keptSeeds(paths: Paths): Seeds {
   const kept = readSeeds(paths.directory);
   if (kept) return kept;
@@ -38,7 +38,7 @@ export function keptSeeds(paths: Paths): Seeds {
   return seeds;
 }
 
-/** Those in a server's directory; undefined when this machine cannot sign for the cluster. */
+/** Reads the seeds in a server's directory. Returns undefined if this machine has no signing keys. */
 export function readSeeds(directory: string): Seeds | undefined {
   const paths = pathsOf(directory);
   if (!existsSync(paths.seeds)) return undefined;
@@ -46,12 +46,12 @@ export function readSeeds(directory: string): Seeds | undefined {
     const seeds = JSON.parse(readFileSync(paths.seeds, 'utf8')) as Partial<Seeds>;
     if (seeds.operator && seeds.system && seeds.account && seeds.signer) return seeds as Seeds;
   } catch {
-    // Told below, without what stands in it.
+    // Reported below, without quoting the file's contents.
   }
   throw new TroupeError('SETUP', `${paths.seeds} does not contain cluster keys`);
 }
 
-/** Path of the credentials by which this server is asked what it is; undefined when there are none here. */
+/** Returns the path of the system account credentials, or undefined if the directory has none. */
 export function systemCreds(directory: string): string | undefined {
   const path = pathsOf(directory).creds('system');
   return existsSync(path) ? path : undefined;
@@ -59,11 +59,11 @@ export function systemCreds(directory: string): string | undefined {
 
 export interface Trusted {
   readonly texts: TrustTexts;
-  /** Those who run beside the server: the administrator, and each member asked for. */
+  /** Path of the administrator's credentials. */
   readonly admin: string;
 }
 
-/** Everything a server needs in order to trust, and its neighbours in order to be trusted. */
+/** Prepares the server's operator and account JWTs, and credentials for the administrator and each member. */
 export async function prepareTrust(
   paths: Paths,
   cluster: string,
@@ -86,7 +86,7 @@ export async function prepareTrust(
   return { texts, admin };
 }
 
-/** What servers have heard to be revoked: the newest text of the account counts, and so it must not forget them. */
+/** Collects the revocations that the servers have stored. The newest account JWT wins, so it must include them. */
 async function revocationsAt(servers: readonly Paths[], seeds: Seeds, cluster: string): Promise<Revocations> {
   const { account } = await trustTexts(seeds, cluster);
   const files = servers
@@ -95,7 +95,7 @@ async function revocationsAt(servers: readonly Paths[], seeds: Seeds, cluster: s
   return Object.assign({}, ...files.map((file) => revocationsIn(readFileSync(file, 'utf8'))));
 }
 
-/** Makes a directory one whose host signs: the keys, and the way to tell the servers what is revoked. */
+/** Makes a host a signer: saves the keys, and the system credentials with which it publishes revocations. */
 export async function keepKeys(directory: string, text: string): Promise<void> {
   const paths = pathsOf(directory);
   mkdirSync(directory, { recursive: true, mode: 0o700 });
@@ -103,7 +103,7 @@ export async function keepKeys(directory: string, text: string): Promise<void> {
   await systemCredsIn(directory);
 }
 
-/** Path of a credential of the servers' own account, made from the keys in the directory. */
+/** Returns the path of the system account credentials, and issues them from the directory's keys if missing. */
 export async function systemCredsIn(directory: string): Promise<string> {
   const seeds = readSeeds(directory);
   if (!seeds) throw new TroupeError('SETUP', `the keys of the cluster are not in ${directory}`);
@@ -117,14 +117,14 @@ function writeSystemCreds(paths: Paths, seeds: Seeds): Promise<void> {
   return writeCreds(paths.creds('system'), (publicKey) => systemJwt(seeds, { ...claims, publicKey }));
 }
 
-/** The same key as before, so that a restart looks like one; what it may is written anew each time. */
+/** Reuses the existing key, so that the user's identity survives a restart. The permissions are reissued each time. */
 async function writeCreds(path: string, jwtFor: (publicKey: string) => Promise<string>): Promise<void> {
   const { publicKey, seed } = existsSync(path) ? readCreds(readFileSync(path, 'utf8'), path) : newUser();
   writePrivate(path, credsText(await jwtFor(publicKey), seed));
 }
 
 // COMPAT(0.1.0): moves the store of builds before this release.
-/** What a server stored when it knew no accounts becomes the cluster's. */
+/** Moves JetStream data from the global account to the cluster's account. */
 function moveStore({ store }: Paths, account: string): void {
   const at = (name: string) => join(store, 'jetstream', name);
   if (existsSync(at(FORMER_ACCOUNT)) && !existsSync(at(account))) renameSync(at(FORMER_ACCOUNT), at(account));
@@ -133,15 +133,15 @@ function moveStore({ store }: Paths, account: string): void {
 export interface TlsFiles {
   readonly certificate: string;
   readonly key: string;
-  /** Path of the authority's certificate. */
+  /** Path of the CA certificate. */
   readonly authority: string;
-  /** Of the authority, as PEM. */
+  /** The CA certificate, as PEM. */
   readonly ca: string;
-  /** True when the certificate was made anew. */
+  /** True if the certificate was just issued. */
   readonly isNew: boolean;
 }
 
-/** A certificate for these names that is good for a while yet, signed with the keys in `keys`. */
+/** Ensures a certificate for these names that does not expire soon, signed by the authority in `keys`. */
 export async function prepareTls(
   paths: Paths,
   cluster: string,
@@ -154,7 +154,7 @@ export async function prepareTls(
   const before = readCertified(certificate, key);
   const isNew = !before || !isGood(before.certificate, authority, names, now, SPARE_MS);
   if (isNew) {
-    // Where the keys are elsewhere nobody can make it anew.
+    // A server without the CA key cannot renew its certificate, so it gets a long-lived one.
     const lifeMs = keys === paths ? CERTIFICATE_MS : AUTHORITY_MS;
     writeCertified(paths, await newServerCertificate(authority, names, now, lifeMs));
   }
@@ -163,8 +163,8 @@ export async function prepareTls(
 }
 
 /**
- * A new certificate for a server elsewhere, however good its former one is. Errors: `SETUP` when the authority's key is
- * not in `keys`: nobody would trust another.
+ * Issues a new certificate for a remote server, even if its current one is valid. Errors: `SETUP` if the CA key is not
+ * in `keys`, because clients would not trust a new authority.
  */
 export async function renewTls(
   paths: Paths,
@@ -179,15 +179,15 @@ export async function renewTls(
   writePrivate(paths.authority, authority.certificate);
 }
 
-/** A server of a cluster that has several: its own directory, and where the others and clients reach it. */
+/** One server of a NATS cluster: its directory, and its address for routes and clients. */
 export interface IssuedServer {
   readonly directory: string;
   readonly host: string;
 }
 
 /**
- * Gives servers what they need from the keys in the directory `keys`, which they have no part in: whom to trust, and,
- * beyond loopback, a certificate each. They find it in their own directories.
+ * Writes into each server's directory what it needs from `keys`: the operator and account JWTs and, unless it listens
+ * on loopback, a certificate. The servers do not receive the signing keys.
  */
 export async function issueTrust(
   keys: string,
@@ -207,7 +207,7 @@ export async function issueTrust(
   }
 }
 
-/** What was issued to the server of this directory. Errors: `SETUP` when nothing was. */
+/** Reads the trust files that were issued to this server. Errors: `SETUP` if there are none. */
 export function readIssued(paths: Paths, host: string): { texts: TrustTexts; tls: TlsFiles | undefined } {
   const { issued, certificate, key, authority } = paths;
   try {

@@ -16,7 +16,7 @@ const CIPHER = 'aes-256-gcm';
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 const CHECKSUM_BYTES = 32;
-/** The most that Node.js reads into one buffer. */
+/** The largest file that Node.js reads into one buffer. */
 const MAX_FILE_BYTES = 2 ** 31 - 1;
 
 interface Header {

@@ -1,6 +1,6 @@
-// What happens to a private store while its server is stopped: the damage check, repair, restore, and enabling
-// encryption. Each change first saves the intended contents as a journal, so the next start completes a change that
-// was interrupted.
+// Operations on a private store while its server is stopped: the damage check, repair, restore, and enabling
+// encryption. Each change first saves the intended contents as a journal, so the next start completes a change that was
+// interrupted.
 import { existsSync } from 'node:fs';
 import { mkdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';

@@ -103,7 +103,7 @@ export async function loadSnapshot(
   await restartAt(access, revision + 1);
   if ((await bucket.lastRevision()) < revision)
     throw new TroupeError('UNSUPPORTED', `NATS did not advance the revision of bucket "${bucket.name}"`);
-  // The cluster record goes last, so that no host starts on an incomplete restore.
+  // The cluster record is written last, so that no host starts on an incomplete restore.
   const last = clusterKey(cluster);
   const ordered = snapshot.records.toSorted((a, b) => Number(a.key === last) - Number(b.key === last));
   const records: StoredRecord[] = [];
