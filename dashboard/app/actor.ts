@@ -1,4 +1,4 @@
-// A hook that loads one actor as it is, or as it was at the time shown.
+// A hook that loads one actor's current state, or its state at the selected time.
 import type { ActorInspection } from '../../messaging/inspection.ts';
 import { type Line, linesOf } from '../model/conversation.ts';
 import { stateAt } from '../model/lanes.ts';
@@ -14,7 +14,7 @@ export interface Actor {
   readonly details: Result<ObjectDetails>;
   /** Undefined if the actor does not exist at the time shown. */
   readonly state: unknown;
-  /** The states that it was in before, oldest first. */
+  /** The actor's earlier states, oldest first. */
   readonly visited: readonly unknown[];
   readonly lines: readonly Line[];
 }

@@ -17,7 +17,7 @@ export function useKnownItems(): ReadonlyMap<string, Item> {
   );
 }
 
-/** The object first, then its descendants, those that changed last first. Deleted ones are among them. */
+/** The object, then its descendants with the most recently changed first. Includes deleted descendants. */
 export function useFamily(key: string | undefined): string[] {
   const known = useKnownItems();
   const former = useQuery<string[]>(key && urlOf('former', { key })).data;
@@ -33,7 +33,7 @@ export function useFamily(key: string | undefined): string[] {
   }, [key, known, former]);
 }
 
-/** `stamp` is a further reason to load again. */
+/** A change of `stamp` also triggers a reload. */
 export function useHistories(
   keys: readonly string[],
   subject: string,

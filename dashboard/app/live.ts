@@ -12,7 +12,7 @@ export interface Live extends Omit<Update, 'changed' | 'removed'> {
 const MAX_DEPARTED = 2_000;
 const MAX_REST_MS = 250;
 const RECONNECT_MS = 1_000;
-/** Browsers allow six connections to a server, so pages in the background give up theirs. */
+/** Browsers allow six connections per server, so a hidden page closes its connection after this time. */
 const HIDDEN_MS = 10_000;
 const EMPTY: Live = { nowMs: 0, isLoaded: false, unreadable: {}, items: new Map(), departed: new Map() };
 
@@ -34,7 +34,7 @@ export function useLive(namespace: string): Live {
   return state.namespace === namespace ? state.live : EMPTY;
 }
 
-/** After each render it rests for as long as the render took, and then shows only the latest value. */
+/** Throttles rendering: after each render it waits as long as the render took, then renders only the latest value. */
 function paced(render: (live: Live) => void): (live: Live) => Promise<void> {
   let latest: Live | undefined;
   let isBusy = false;

@@ -1,4 +1,4 @@
-// What the page shows in place of data: empty, forbidden, missing and disconnected states.
+// The notices that replace data: empty, forbidden, missing and disconnected states.
 import type { ComponentChildren, VNode } from 'preact';
 import type { Health, Problem } from '../model/protocol.ts';
 import type { Result } from './query.ts';

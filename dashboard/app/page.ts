@@ -1,4 +1,4 @@
-// What all components share: the route, the objects at the time shown, and how to print a time.
+// The context that all components share: the route, the objects at the selected time, and time formatting.
 import { createContext } from 'preact';
 import { useContext, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Filter } from '../model/map.ts';
@@ -18,11 +18,11 @@ export interface Navigation {
 
 export interface Page extends Navigation {
   readonly session: SessionInfo;
-  /** Empty for all. */
+  /** Empty for all namespaces. */
   readonly namespace: string;
   readonly filter: Filter;
   readonly live: Live;
-  /** At `route.at`. */
+  /** The objects at the time `route.at`. */
   readonly items: ReadonlyMap<string, Item>;
   readonly unreadable: Live['unreadable'];
   readonly isLoaded: boolean;

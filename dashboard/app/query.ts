@@ -47,7 +47,7 @@ class Loader<T> {
         if (isOutage(problem)) this.#wanted ??= url;
       }
       this.#onResult();
-      // Resting for as long as the request took halves the load on a busy cluster.
+      // Waiting as long as the request took halves the load on a busy cluster.
       const { problem } = this.result;
       await pause(
         problem && isOutage(problem) ? RETRY_MS : Math.min(performance.now() - startedMs + 30, RETRY_MS),

@@ -1,4 +1,4 @@
-// Draws a statechart. The current state is lit, and the transitions into and out of it are marked.
+// Draws a statechart, and highlights the current state and the transitions into and out of it.
 import type { VNode } from 'preact';
 import { useMemo } from 'preact/hooks';
 import type { ChartTransition, Statechart } from '../../messaging/inspection.ts';

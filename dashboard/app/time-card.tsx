@@ -22,7 +22,7 @@ const RANGES = new Map([
 ]);
 const DEFAULT_RANGE = '15m';
 
-/** It stands still while the past is shown, so that the slider does not move under the pointer. */
+/** The slider's period. It is frozen while the past is shown, so that the slider does not move under the pointer. */
 function usePeriod(): Period | undefined {
   const { route, live, namespace, session } = usePage();
   const oldest = useQuery<number>(urlOf('oldest', { namespace }), { everyMs: 30_000 });

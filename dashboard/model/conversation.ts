@@ -9,7 +9,7 @@ export interface Line extends ActorMessage {
   readonly entered?: string;
   /** When the commit was stored. */
   readonly committedMs?: number;
-  /** It comes from the history, which does not keep the types of messages. */
+  /** The line is derived from the history, which does not keep message types. */
   readonly isDerived?: boolean;
 }
 

@@ -1,4 +1,4 @@
-// The lanes of a timeline, and those that show the states of actors.
+// The types of timeline lanes, and the bars that show an actor's states.
 import type { ActorHistory } from './protocol.ts';
 import { stateLabel, toneOfState } from './states.ts';
 

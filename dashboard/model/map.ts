@@ -177,7 +177,7 @@ function withServices(all: readonly Item[]): { items: Item[]; servicesOf: Map<st
   return { items, servicesOf: groupBy(selected.keys(), (service) => selected.get(service)!.map(keyOf)) };
 }
 
-/** What matches the filter, the pods and other objects that belong to a match, and the owners of all these. */
+/** The objects that match the filter, the objects that belong to a match, and the owners of both. */
 function keptBy(
   { selector, search = '' }: Filter,
   items: Item[],

@@ -1,11 +1,11 @@
-// Names the actors and the other parties of a message for people.
+// Display names for actors and the other senders and receivers of messages.
 import { idOfKey } from '../../messaging/identity.ts';
 
 export interface Party {
   readonly kind: string;
   readonly name: string;
   readonly namespace: string;
-  /** The key of the object that stands for it. */
+  /** The key of the party's object, if it has one. */
   readonly object?: string;
 }
 
@@ -24,7 +24,7 @@ const OTHERS = new Map([
   ['', { kind: 'Facts', name: 'Subscribers' }],
 ]);
 
-/** `kind` is known for an object on the map. A sender can call itself anything. */
+/** `kind` is known for an object on the map. `key` may be any string, since senders choose their own names. */
 export function partyOf(key: string, kind?: string): Party {
   const other = OTHERS.get(key);
   if (other) return { ...other, namespace: '' };

@@ -1,15 +1,16 @@
-// What the dashboard's server sends to its page. Objects are named by their keys, such as `pods.default.web`. Times are
-// epoch milliseconds in a cluster, and milliseconds since the start of the faults in a replay.
+// The JSON that the dashboard's server sends to its page. Objects are identified by their keys, such as
+// `pods.default.web`. Times are epoch milliseconds in a cluster, and milliseconds since the start of the faults in a
+// replay.
 import type { ChangeCause } from '../../messaging/history.ts';
 import type { ActorMessage } from '../../messaging/inspection.ts';
 import type { LaneGroup } from './lanes.ts';
 
-/** The most actors in one request for messages or history. */
+/** The maximum number of actors in one request for messages or history. */
 export const MAX_KEYS = 40;
 
 export type Health = 'bad' | 'warn' | 'good' | 'idle';
 
-/** What the map needs of an object. */
+/** The fields of an object that the map needs. */
 export interface Item {
   readonly key: string;
   readonly kind: string;
@@ -70,7 +71,7 @@ export interface ObjectDetails {
   readonly item: Item;
   readonly yaml: string;
   readonly containers: readonly string[];
-  /** The keys of the objects that it names. */
+  /** The keys of the objects that it references. */
   readonly references: readonly string[];
 }
 

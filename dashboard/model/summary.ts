@@ -61,7 +61,7 @@ export function itemOf(object: UntypedObject, kind: Kind, kinds: KindTable): Ite
   };
 }
 
-/** The owner, what the object uses, and a pod's node, ConfigMaps and Secrets. */
+/** The keys of the object's owner, the objects that it uses, and a pod's node, ConfigMaps and Secrets. */
 export function referencesOf({ spec }: UntypedObject, item: Item, kinds: KindTable): string[] {
   const named: [string, unknown][] = [['nodes', item.node]];
   if (item.key.startsWith('pods.')) {

@@ -60,7 +60,7 @@ class ClusterSource implements Source {
   readonly #client: Client;
   readonly #firstNamespace: string;
   #lastNamespace: string;
-  /** Hosts run only a few lists of the past at a time. */
+  /** Serializes historical lists, because hosts run only a few at a time. */
   #scans: Promise<unknown> = Promise.resolve();
 
   constructor(client: Client, namespace: string) {
@@ -69,7 +69,7 @@ class ClusterSource implements Source {
     this.#lastNamespace = namespace;
   }
 
-  /** Has the hosts record messages until the signal. Resolves when they have started. */
+  /** Makes the hosts record messages until the signal aborts. Resolves when they have started. */
   async keepRecording(signal: AbortSignal): Promise<void> {
     const renew = async (): Promise<void> => {
       await this.#client.clock.sleep(RECORDING_MS / 4, signal);
@@ -135,7 +135,7 @@ class ClusterSource implements Source {
     return result;
   }
 
-  /** The error for a time that is too old names the oldest one. */
+  /** Reads the oldest retained time from the error that a request for an older time returns. */
   async oldestMs(namespace: string): Promise<number> {
     try {
       await this.#client.get('pods', `${namespace || DEFAULT_NAMESPACE}/-`, { asOf: new Date(0) });

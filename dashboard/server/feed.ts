@@ -15,7 +15,7 @@ const PROBE_MS = 2_000;
 const SILENT_MS = 4_000;
 /** Authorization is repeated at every nth probe. */
 const PROBES_PER_CHECK = 5;
-/** The least time between updates. */
+/** The minimum time between updates. */
 const BATCH_MS = 50;
 
 interface KindWatch {
@@ -86,7 +86,7 @@ export class Feed {
     this.#wake();
   }
 
-  /** In real time, also when the cluster's is virtual. */
+  /** Sleeps in real time, even when the cluster's clock is virtual. */
   #sleep(ms: number): Promise<void> {
     return sleep(ms, undefined, { signal: this.#signal }).catch(() => {});
   }
@@ -148,7 +148,7 @@ export class Feed {
       });
   }
 
-  /** `former`: what an earlier watch of the kind left on the page. */
+  /** `former`: the keys that an earlier watch of this kind left on the page. */
   async #watch(watch: KindWatch, former: Iterable<string> = []): Promise<void> {
     const { kind, keys, stop } = watch;
     const stale = new Set(former);

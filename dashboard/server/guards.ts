@@ -1,4 +1,4 @@
-// Decides whether the dashboard's server answers a request.
+// Checks the Host header, origin, method and token of requests to the dashboard's server.
 import { timingSafeEqual } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -26,7 +26,10 @@ export function checkRequest({ method, headers: { host = '', origin } }: Incomin
   if (method !== 'GET') throw new TroupeError('UNSUPPORTED', 'the dashboard is read-only');
 }
 
-/** For cluster data. A cookie would also go to every other server on this machine. Errors: `UNAUTHORIZED`. */
+/**
+ * Protects cluster data. The token is not a cookie, because browsers would send a cookie to every other server on this
+ * machine. Errors: `UNAUTHORIZED`.
+ */
 export function checkToken({ headers }: IncomingMessage, token: string): void {
   const [given, expected] = [Buffer.from(headers.authorization ?? ''), Buffer.from(`Bearer ${token}`)];
   if (given.length === expected.length && timingSafeEqual(given, expected)) return;

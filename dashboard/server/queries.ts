@@ -32,7 +32,7 @@ function timeIn(params: URLSearchParams): number | undefined {
   return Math.abs(atMs) < 8e15 ? atMs : refuse('at must be a time in milliseconds');
 }
 
-/** Leaves out the actors that are gone or that the user may not get. */
+/** Skips the actors that no longer exist or that the user may not get. */
 async function forEach<T>(params: URLSearchParams, read: (key: string) => Promise<T>): Promise<T[]> {
   const keys = keysIn(params);
   const skip = (error: unknown): never[] => {

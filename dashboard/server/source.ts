@@ -1,4 +1,4 @@
-// Where the dashboard reads from: a cluster, or the recording of a simulation. A source cannot change anything.
+// The dashboard's read-only data source: a cluster, or the recording of a simulation.
 import type { ActorInspection } from '../../messaging/inspection.ts';
 import type { Kind } from '../../schemas/kind.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
@@ -12,7 +12,9 @@ export interface Found {
   readonly kinds: KindTable;
 }
 
-/** An empty namespace stands for all. Every method can throw a TroupeError, such as `FORBIDDEN` or `NOT_FOUND`. */
+/**
+ * An empty namespace means all namespaces. Every method can throw a TroupeError, such as `FORBIDDEN` or `NOT_FOUND`.
+ */
 export interface Source {
   session(): Promise<SessionInfo>;
   /** Changes are merged until the next update is requested. */
