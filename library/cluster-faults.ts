@@ -117,7 +117,7 @@ export class ClusterFaults {
     return this.#inject(outageRule());
   }
 
-  /** @internal Ends network faults, so that the cluster can stop. */
+  /** @internal Heals network faults, so that the cluster can stop. */
   close(): void {
     this.#isClosed = true;
     if (this.#active.size === 0) return;

@@ -1,5 +1,5 @@
-// A whole cluster inside one process: hosts, nodes and a client, on a bus in memory or on NATS. For programs that embed
-// Troupe and for tests; each host and node has a connection of its own, so that nothing works only locally.
+// A complete cluster in one process: hosts, nodes and a client, on an in-memory bus or on NATS. It is for tests and for
+// programs that embed Troupe. Each host and node has its own connection, so that nothing works only locally.
 
 import { type RunningHost, startHost } from '../actors/host.ts';
 import { checkSameStore } from '../actors/kernel/store/same-store.ts';
@@ -90,7 +90,7 @@ export class Cluster extends DashboardClient {
     return scrape(this.door.requester, isHost ? 'host' : 'node', name);
   }
 
-  /** It has its own connection, because this client's requests would move virtual time. */
+  /** The dashboard's client has its own connection, because this client's requests would move virtual time. */
   protected override async dashboardReader(): Promise<Client> {
     this.#reader ??= this.#parts.worldOf?.('dashboard').then((world) => {
       const reader = new Client({ ...world, cluster: this.cluster });
@@ -271,7 +271,7 @@ async function startMembers(
   return { hosts, nodes };
 }
 
-/** Resolves when a host's view shows every node Ready, so that the first pod finds them. */
+/** Resolves when a host's view shows every node Ready, so that the first pod can be scheduled. */
 async function seenReady(view: View, nodes: readonly { agent: Agent }[]): Promise<void> {
   const missing = () => nodes.filter(({ agent }) => !isReady(view, agent.node));
   if (missing().length === 0) return;

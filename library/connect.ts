@@ -30,7 +30,7 @@ export interface ConnectOptions extends NatsTarget {
 export interface HostKindsOptions extends ConnectOptions {
   /** Results of `defineKind`. */
   readonly definitions: readonly ActorDefinition[];
-  /** Unique among the replicas. A replica that restarts under its name takes its actors back at once. */
+  /** Unique among the replicas. A replica that restarts with the same name immediately reacquires its actors. */
   readonly name?: string;
   /** Receives the log. Default: none. */
   readonly trace?: Trace;

@@ -1,5 +1,4 @@
-// A simulated node: the real agent on a runtime and a disk in memory. Everything but the containers is as on a
-// machine.
+// A simulated node: the real agent on an in-memory container runtime and disk. Only the machine is simulated.
 import { type Agent, type AgentOptions, startAgent } from '../actors/node/agent/agent.ts';
 import type { NodeCapacity } from '../actors/node/agent/resources/promises.ts';
 import type { Note } from '../actors/node/agent/scope.ts';
@@ -18,7 +17,7 @@ import type { PodAnswer, PodRequest } from '../actors/node/ports/pod-requests.ts
 import type { Prober } from '../actors/node/ports/prober.ts';
 import type { World } from '../messaging/ports.ts';
 
-/** A middling machine. */
+/** A mid-sized machine. */
 export const SIMULATED_CAPACITY: NodeCapacity = { cpuMillis: 8_000, memoryBytes: 32 * 2 ** 30, pods: 110 };
 
 export interface SimulatedNodeOptions {
@@ -82,7 +81,7 @@ export function simulatedDrivers(
       { type: 'InternalIP', address },
       { type: 'Hostname', address: node },
     ],
-    // Its containers end with this process, so that whoever starts it anew is the same machine.
+    // Its containers exit with this process, so a restarted node can safely reuse the same machine identity.
     identity: { id: `simulated/${node}` },
     onPodCIDR: (cidr) => runtime.usePodCIDR(cidr),
   };

@@ -1,6 +1,6 @@
-// Drives a ManualClock for an embedded cluster. Timers that are due always run. Time moves to the next timer only
-// while the program waits for something bounded: a start, a request, an `until` or an `advance`. An open watch does
-// not count, or a listener in the background would make time run away.
+// Drives a ManualClock for an embedded cluster. Timers that are due always run. Time moves to the next timer only while
+// the program waits for something bounded: a start, a request, an `until` or an `advance`. An open watch does not
+// count, or a background listener would advance time without limit.
 import type { ManualClock } from '../messaging/memory/index.ts';
 import type { Bus, Clock, Timer } from '../messaging/ports.ts';
 import { systemClock } from '../messaging/system/index.ts';
