@@ -12,7 +12,7 @@ type Sent = Extract<TraceEvent, { type: 'message' }>;
 
 const WRITES = new Set(['create', 'apply', 'replace', 'patch', 'delete', 'scale', 'evict', 'send', 'ask']);
 
-/** By actor: what it received, and what it sent to nodes and subscribers. */
+/** By actor: the messages that it received, and those that it sent to nodes and subscribers. */
 export function messagesIn(events: readonly TraceEvent[], kinds: KindTable): Map<string, ActorMessage[]> {
   const byStep = new Map<number, ActorMessage>();
   const facts = new Set<string>();
@@ -55,7 +55,7 @@ function messageOf(
   kinds: KindTable,
 ): ActorMessage | undefined {
   const [, , first, node, afterNode] = subject.split('.');
-  // The fraction keeps the order of one instant.
+  // The fraction orders messages that have the same timestamp.
   const shared = { atMs: atMs + step / 1e10, error: fate === 'delivered' ? undefined : fate };
   switch (first === 'from' && afterNode === 'mail' ? afterNode : first) {
     case 'mail': {

@@ -2,7 +2,7 @@
 import type { ClusterState } from './state.ts';
 
 export interface Problem {
-  /** Problems of one check with the same subject are one gap. */
+  /** Problems of one check with the same subject count as one gap. */
   readonly subject: string;
   readonly message: string;
   /** Labels of the objects involved. */

@@ -1,4 +1,4 @@
-// Explains a failure in a few lines: the faults and user steps, what followed, and the violated check.
+// Explains a failure in a few lines: the faults and user steps, their consequences, and the violated check.
 import type { StepResult, Violation } from './result.ts';
 
 export interface TimedLine {

@@ -1,4 +1,4 @@
-// Finds mistakes in a scenario that only show next to the manifests, such as a Service that does not exist.
+// Checks a scenario against the manifests, to find mistakes such as a reference to a Service that does not exist.
 import { TroupeError } from '../../schemas/errors.ts';
 import type { KindTable } from '../../schemas/kinds.ts';
 import { flattenSteps, type Scenario } from '../scenarios/scenario.ts';

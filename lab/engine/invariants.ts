@@ -1,4 +1,4 @@
-// The built-in invariants. They judge by what is really running, not only by the status of objects.
+// The built-in invariants. They check the containers that actually run, not only the status of objects.
 
 import { desiredOf } from '../../actors/pod/disruption/budget.ts';
 import type { Untyped } from '../../schemas/any.ts';
@@ -14,7 +14,7 @@ import type { ClusterState, StateFilter } from './state.ts';
 
 type Problems = Check['problems'];
 
-/** Returns a check for one run, or undefined for an invariant that judges a history instead of states. */
+/** Returns a check for one run, or undefined for an invariant that checks a request history instead of states. */
 export function builtInCheck(spec: InvariantSpec, objects: ObjectIndex): Check | undefined {
   const check = (problems: Problems, limitMs = 0, mode: Check['mode'] = 'always'): Check => ({
     id: spec.id,
@@ -68,7 +68,7 @@ function minReady({ namespace, selector, min }: InvariantSpec & { type: 'min-rea
   };
 }
 
-/** Any loss of a pod counts, voluntary or not. Scaling up raises the requirement, but is no disruption. */
+/** Any loss of a pod counts, voluntary or not. Scaling up raises the requirement, but is not a disruption. */
 function budgetsKept(objects: ObjectIndex): Problems {
   const healthyBefore = new Map<string, number>();
   return (state) =>

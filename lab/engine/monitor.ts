@@ -22,7 +22,7 @@ export interface MonitorOptions {
 export class Monitor {
   readonly #options: MonitorOptions;
   readonly #recorder = new TimelineRecorder();
-  /** The checks that are in force, each with the start of its open gaps by subject. */
+  /** The active checks, each with the start times of its open gaps by subject. */
   readonly #gaps = new Map<Check, Map<string, number>>();
   readonly #unsubscribe: (() => void)[];
   #timer: Timer | undefined;

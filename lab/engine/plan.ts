@@ -1,5 +1,5 @@
-// Draws the schedule of one seed: expands `random` groups and picks the moments that the scenario leaves open. Each
-// step draws from its own generator, so removing a step does not move the others.
+// Generates the schedule for one seed: expands `random` groups and picks the start times that the scenario leaves open.
+// Each step uses its own random generator, so removing a step does not move the others.
 import type { Random } from '../../messaging/ports.ts';
 import {
   type ActionStep,
@@ -32,7 +32,7 @@ export function durationOf(step: FaultStep | ActionStep): number {
 
 export function planOf({ steps, durationMs }: Scenario, random: Random): Plan {
   const drawMoment = (step: Step, windowMs: number, suffix: string): number => {
-    // These pick their own moment.
+    // Random groups and steps that wait for a state choose their own start time.
     const [first] = flattenSteps([step]).filter((one) => !('steps' in one));
     if (hasRandom(step) || (first && 'target' in first && first.target.state)) return 0;
     return random.fork(`at ${step.id}${suffix}`).below(Math.max(0, windowMs - lengthOf(step)));

@@ -22,7 +22,7 @@ export function definitionsFor(scenario: Scenario): ActorDefinition[] {
   return specOf(scenario) ? [defineCounter()] : [];
 }
 
-/** `run` injects the faults and heals them. Its own violation takes precedence. */
+/** `run` injects and heals the faults. A violation that it returns takes precedence. */
 export async function withRequestOutcomes<Outcome extends Pick<RunResult, 'endMs' | 'violation'>>(
   world: LabWorld,
   {

@@ -9,7 +9,7 @@ export interface Span {
   readonly endMs: number;
 }
 
-/** What one fault or user step did. */
+/** The result of one fault or user step. */
 export interface StepResult {
   /** Unique in the run: `stepId`, with a suffix such as `#2` if a `random` group drew the step. */
   readonly id: string;
@@ -22,7 +22,7 @@ export interface StepResult {
   readonly spans: readonly (Span & { readonly target?: string })[];
   /** The number of nodes, pods, messages, probes and so on that it affected. */
   readonly hits: number;
-  /** `hits` by what was affected, such as `{ n2: 1 }` or `{ 'beat messages': 31 }`. */
+  /** `hits` by affected target, such as `{ n2: 1 }` or `{ 'beat messages': 31 }`. */
   readonly hitCounts: Readonly<Record<string, number>>;
 }
 
@@ -31,7 +31,7 @@ export interface Violation {
   readonly id: string;
   /** The invariant's name, or else its type. */
   readonly invariant: string;
-  /** What it was violated for, such as a Service. Failures with the same `id` and `subject` are alike. */
+  /** The subject of the violation, such as a Service. Failures with the same `id` and `subject` are grouped. */
   readonly subject: string;
   readonly message: string;
   /** When the condition became false. */
@@ -41,7 +41,7 @@ export interface Violation {
   readonly related: readonly string[];
 }
 
-/** `NotServing`: the status says Ready, but the containers are dead, unreachable or still starting. */
+/** `NotServing`: the pod's status is Ready, but its containers are dead, unreachable or still starting. */
 export type PodState =
   | 'Pending'
   | 'NotReady'
@@ -66,7 +66,7 @@ export interface RunTimeline {
   readonly isTruncated: boolean;
 }
 
-/** The result in any world. */
+/** The result of a run, in the simulation or on lab machines. */
 export interface RunResult {
   readonly scenario: string;
   readonly seed: Seed;
@@ -76,7 +76,7 @@ export interface RunResult {
   readonly timeline: RunTimeline;
   /** Absent if the run passed. */
   readonly violation?: Violation;
-  /** For a failure: the faults, what followed and the violated check, in order of time. */
+  /** For a failure: the faults, their consequences and the violated check, in chronological order. */
   readonly explanation: readonly string[];
   readonly warnings: readonly string[];
 }
@@ -94,7 +94,7 @@ export interface SimResult extends RunResult {
   readonly divergence?: Divergence;
 }
 
-/** Everything but the user's code that is needed to repeat a run. Secret values are placeholders. */
+/** Everything that is needed to repeat a run, except the user's code. Secret values are placeholders. */
 export interface ReplayFile {
   readonly apiVersion: 'lab.troupe.dev/v1';
   readonly kind: 'Replay';

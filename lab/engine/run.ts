@@ -1,5 +1,5 @@
-// Runs a scenario in any world: applies the manifests and lets them settle, injects the faults, heals them and waits
-// for the recovery. Invariants are checked from the start of the fault phase.
+// Runs a scenario in the simulation or on lab machines: applies the manifests and lets them settle, injects the faults,
+// heals them and waits for the recovery. Invariants are checked from the start of the fault phase.
 import { sharedEnding } from '../../messaging/ending.ts';
 import { seededRandom } from '../../messaging/memory/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';

@@ -86,7 +86,7 @@ export class Scheduler {
   async #runStep(planned: PlannedStep): Promise<void> {
     const { step } = planned;
     const progress = this.#progress.get(planned);
-    // A skipped step still takes its time, so that the steps after it keep their moments.
+    // A skipped step still takes its time, so that later steps keep their start times.
     if (!progress || step.type === 'wait') return this.#driver.sleep(durationOf(step));
     if (isFault(step))
       return 'target' in step ? this.#hitTargets(step, progress) : this.#hold(step, progress);

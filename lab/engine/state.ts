@@ -1,4 +1,4 @@
-// What an invariant sees: the stored objects, the states of their actors, and what is really running.
+// The cluster state that invariants read: the stored objects, the states of their actors, and the running containers.
 
 import type { TypedKind } from '../../messaging/client/handle.ts';
 import type { Kinds } from '../../messaging/client/kind-types.ts';
@@ -65,12 +65,12 @@ export class ClusterState {
     return this.#stored(kind, name)?.state;
   }
 
-  /** Whether the Service has a ready endpoint that really serves. */
+  /** Whether the Service has a ready endpoint that actually serves requests. */
   isAvailable(service: string): boolean {
     return this.#world.isAvailable(service.includes('/') ? service : `default/${service}`);
   }
 
-  /** Whether all containers of the pod run and serve, whatever its status says. */
+  /** Whether all containers of the pod are running and serving, regardless of its status. */
   isServing({ metadata, spec }: Pod): boolean {
     this.#serving ??= new Set(
       this.containers.filter((one) => one.isServing).map((one) => `${one.podUid} ${one.name}`),
@@ -78,7 +78,7 @@ export class ClusterState {
     return spec!.containers.every(({ name }) => this.#serving!.has(`${metadata.uid} ${name}`));
   }
 
-  /** The pods that are Ready, are not terminating and really serve. */
+  /** The pods that are Ready, are not terminating and actually serve requests. */
   readyPods(filter?: StateFilter): Pod[] {
     return this.list<Pod>('Pod', filter).filter(
       (pod) => hasCondition(pod, 'Ready') && !pod.metadata.deletionTimestamp && this.isServing(pod),

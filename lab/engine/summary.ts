@@ -1,4 +1,4 @@
-// Sums up the results of many seeds: groups like failures, and counts what each fault hit.
+// Summarizes the results of many seeds: groups similar failures, and counts the hits of each fault.
 import { flattenSteps, type Scenario } from '../scenarios/scenario.ts';
 import { isFault } from './plan.ts';
 import type { RunResult, Seed, Violation } from './result.ts';
@@ -13,11 +13,11 @@ export interface FaultTotal {
   readonly stepId: string;
   readonly type: string;
   readonly name?: string;
-  /** 0 means that the fault never hit, so the runs say nothing about it. */
+  /** 0 means that the fault never hit, so the runs did not test it. */
   readonly hits: number;
   /** The number of runs in which it hit. */
   readonly runs: number;
-  /** The most frequent of the things that it hit. */
+  /** Hit counts of its most frequent targets. */
   readonly hitCounts: Readonly<Record<string, number>>;
 }
 

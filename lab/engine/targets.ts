@@ -1,4 +1,4 @@
-// Finds what a fault can hit. A target selects objects, and the type of the fault says whether it hits their pods,
+// Finds the targets of a fault. A target selects objects, and the fault's type determines whether it hits their pods,
 // the nodes of those pods, or the hosts that run their actors.
 import type { Random } from '../../messaging/ports.ts';
 import { orThrow } from '../../schemas/or-throw.ts';
@@ -41,7 +41,7 @@ export function matcherOf({
     (!states || statePaths(value).some((path) => states.includes(path)));
 }
 
-/** Everything that the fault could hit now, in an order drawn from `random`. */
+/** All targets that the fault could hit now, in an order drawn from `random`. */
 export function candidatesOf(fault: TargetedFault, world: LabWorld, random: Random): FaultTarget[] {
   const { target } = fault;
   const found: FaultTarget[] =

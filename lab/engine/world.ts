@@ -1,11 +1,11 @@
-// What the scenario engine needs from a cluster under test. The simulation and the lab's machines implement it.
+// The scenario engine's interface to a cluster under test. The simulation and the lab's machines implement it.
 import type { Client } from '../../messaging/client/index.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { FaultStep } from '../scenarios/scenario.ts';
 import type { ObjectIndex } from './objects.ts';
 
-/** A container that the runtime is running, whatever the status of its pod says. */
+/** A container that the runtime is running, regardless of its pod's status. */
 export interface RunningContainer {
   readonly node: string;
   readonly namespace: string;
@@ -41,7 +41,7 @@ export interface LabWorld {
   readonly clock: Clock;
   readonly client: Client;
   readonly hosts: readonly string[];
-  /** Faults pick nodes that run workloads first. For a world that cannot afford to waste a seed. */
+  /** Faults prefer nodes that run workloads. For real machines, where a run that hits only idle nodes is expensive. */
   readonly prefersBusyNodes?: boolean;
   /** Kept current by the world, for all kinds. */
   readonly objects: ObjectIndex;
@@ -54,7 +54,7 @@ export interface LabWorld {
   onChange(listener: () => void): () => void;
   /** The host that runs the actor with this key. */
   hostOf(key: string): string | undefined;
-  /** Makes sure that a drain ends even if this process dies. */
+  /** Leases a drain, so that the node is uncordoned even if this process dies. */
   lease?(drain: FaultStep, injection: Injection): Promise<Heal>;
   inject(fault: WorldFault, injection: Injection): Promise<Heal> | Heal;
 }

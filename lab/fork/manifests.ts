@@ -1,4 +1,4 @@
-// Turns the stored objects of a cluster back into manifests, without what the cluster created or assigned.
+// Converts a cluster's stored objects back to manifests, omitting the objects and fields that the cluster generated.
 
 import type { Untyped, UntypedObject } from '../../schemas/any.ts';
 import { HOSTED } from '../../schemas/custom/definition.ts';
@@ -44,7 +44,7 @@ export function nodeLayout({ metadata, spec, status }: Node): NodeLayout {
   return { name: metadata.name, labels: metadata.labels, taints, capacity };
 }
 
-/** `hasController` tells whether the controller of a kind runs in the simulation, and so recreates what it owns. */
+/** `hasController` returns whether a kind's controller runs in the simulation and will recreate the objects it owns. */
 export function manifestsOf(
   stored: readonly Stored[],
   hasController: (type: { apiVersion: string; kind: string }) => boolean,

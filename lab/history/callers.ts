@@ -1,4 +1,4 @@
-// What the callers do in one round. Each sequence turns a late or repeated request into a visible change.
+// The request sequences that clients send in one round. Each makes a late or repeated request visible as a change.
 import type { Random } from '../../messaging/ports.ts';
 import type { ApiClient } from './api-client.ts';
 import { COUNTERS } from './counter-machine.ts';
@@ -48,7 +48,9 @@ export class Callers {
     await Promise.all([this.#request('get', target), this.#request('list', { ...target, name: '' })]);
   }
 
-  /** A late copy of a delete would remove the next object, and one of a refused create would bring a name back. */
+  /**
+   * A late duplicate of a delete would remove the next object, and one of a rejected create would recreate the name.
+   */
   async recreate(name: string): Promise<void> {
     const target = { plural: 'configmaps', name };
     const verbs = this.#pick<Verb[]>([
@@ -59,7 +61,9 @@ export class Callers {
     for (const verb of ['get', ...verbs, 'get'] as const) await this.#request(verb, target);
   }
 
-  /** A JSON patch fails its test, and the next write makes the test pass. A late copy would now be applied. */
+  /**
+   * Sends a JSON patch whose test fails, then a write that makes the test pass. A late duplicate would now be applied.
+   */
   async refuse(): Promise<void> {
     const id = this.#recorder.nextId();
     await this.#request('json-patch', GATE, { ifWriter: id });

@@ -1,4 +1,4 @@
-// Judges a history against the contract of the API: a request that succeeded was applied exactly once and got its own
+// Checks a history against the contract of the API: a request that succeeded was applied exactly once and got its own
 // result; one that got 4xx or 503 was never applied; any other was applied at most once; reads are not stale; and a
 // watch skips nothing without 410.
 import { checkCounters } from './checks/counters.ts';

@@ -1,5 +1,5 @@
-// What the clients of a cluster sent and received. Every write stamps its object with the ID of its request, so each
-// stored version names the request that produced it.
+// The history of the requests that clients sent and the replies that they received. Every write stamps its object with
+// the ID of its request, so each stored version identifies the request that produced it.
 
 /** Besides `writer`, a write sets one of this many fields, and must leave the others as they are. */
 export const FIELDS = 4;
@@ -79,7 +79,7 @@ export const isEvent = ({ verb }: Operation): boolean => verb === 'send' || verb
 
 export const hasSucceeded = ({ status }: Operation): boolean => status >= 200 && status < 300;
 
-/** The reply promises that the request was not applied, and never will be. */
+/** The reply guarantees that the request was not applied, and never will be. */
 export const isRefused = ({ status }: Operation): boolean =>
   (status >= 400 && status < 500) || status === 503;
 

@@ -1,4 +1,4 @@
-// How a request's ID is written into an object, and read back from it.
+// Writes a request's ID into an object, and reads it back.
 import type { ActorId } from '../../messaging/identity.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { LABEL } from './api-client.ts';

@@ -1,4 +1,4 @@
-// Runs callers and watchers against a cluster while something else injects faults, and returns their history.
+// Runs callers and watchers against a cluster during fault injection, and returns their history.
 import { sharedEnding } from '../../messaging/ending.ts';
 import type { Clock, Random } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -8,12 +8,12 @@ import { COUNTERS } from './counter-machine.ts';
 import { type History, hasSucceeded, keyOf, type Operation, type Watch } from './history.ts';
 import { positionOf, Recorder, type Target } from './recorder.ts';
 
-/** The cluster has this long for each step before the faults and after them. */
+/** Timeout for each setup step before the faults, and each verification step after them. */
 const PATIENCE_MS = 120_000;
 const RETRY_MS = 500;
-/** A watch is resumed after at most this long, so that it also meets hosts that have just recovered. */
+/** A watch reconnects after at most this long, so that it also reaches hosts that have just recovered. */
 const WATCH_MS = 30_000;
-/** Two callers share a name, and one has its own. */
+/** Two callers share a name, and the third has a private one. */
 const RECREATED = ['shared', 'shared', 'private'];
 
 export interface WorkloadOptions {
@@ -35,7 +35,7 @@ export class Workload {
   readonly #callers: Callers;
   readonly #calling = sharedEnding();
   readonly #watching = sharedEnding();
-  /** What each busy caller is doing. It skips rounds until it is done. */
+  /** The operation in flight for each busy caller. A busy caller skips rounds. */
   readonly #busy = new Map<string, Promise<void>>();
   readonly #errors: unknown[] = [];
 
@@ -65,7 +65,7 @@ export class Workload {
     const { clients, clock, intervalMs } = this.#options;
     this.#calling.abort();
     await Promise.all(this.#busy.values());
-    // Time for late copies of the last requests.
+    // Wait for late duplicates of the last requests.
     await clock.sleep(intervalMs, this.#watching.signal);
     await Promise.all(HOT_KEYS.map((target) => this.#audit(target, clients)));
     this.stop();
@@ -139,7 +139,7 @@ export class Workload {
     );
   }
 
-  /** Resolves to the last result, whether or not it was good. */
+  /** Retries until the result is good or the timeout expires, and resolves to the last result. */
   async #repeat<T>(attempt: () => Promise<T>, isGood: (result: T) => boolean): Promise<T> {
     const { clock } = this.#options;
     const { signal } = this.#watching;

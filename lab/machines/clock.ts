@@ -1,11 +1,10 @@
-// The clock of a lab's machine. Linux has no time of day for one machine of several on a box, so the programs
-// of a machine that run in Node are told another: what is loaded before them reads the offset from a file,
-// again and again, and puts it on what Date says. Monotonic time is left alone, as when a real clock is set.
-// Programs in Go, nats-server and containerd, read the box's clock without asking anybody, and so keep it.
+// Skews the clock of a lab machine. Linux has no per-namespace wall clock, so the machine's Node.js programs preload a
+// script that polls an offset file and adds the offset to `Date`. Monotonic time is unchanged, as when a real clock is
+// set. Go programs (nats-server and containerd) read the system clock directly and are not affected.
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** How soon a clock that was set is seen. */
+/** How often programs reread the offset. */
 const SEEN_WITHIN_MS = 200;
 
 const PRELOAD = `// Puts the offset in the file beside this one on the time of day. Written by troupe lab.
@@ -33,7 +32,7 @@ globalThis.Date = new Proxy(real, {
 
 const folderOf = (machineDirectory: string) => join(machineDirectory, 'clock');
 
-/** The words of node that make a program run with the machine's clock. */
+/** Writes the preload script, and returns the Node.js flags that load it. */
 export function installClock(machineDirectory: string): string[] {
   const folder = folderOf(machineDirectory);
   mkdirSync(folder, { recursive: true, mode: 0o700 });
@@ -41,7 +40,7 @@ export function installClock(machineDirectory: string): string[] {
   return ['--require', join(folder, 'preload.cjs')];
 }
 
-/** The machine's clock is ahead by so much; behind, when it is negative. */
+/** Sets the machine's clock ahead by `offsetMs`, or behind if it is negative. */
 export function setClock(machineDirectory: string, offsetMs: number): void {
   const folder = folderOf(machineDirectory);
   mkdirSync(folder, { recursive: true, mode: 0o700 });

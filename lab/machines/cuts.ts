@@ -1,12 +1,12 @@
-// Who cannot reach whom: cuts as a list of directions, and the rules on the switch's ports that carry them
-// out. What a machine receives is dropped as it leaves the switch, by who sent it; a machine never sees its
-// own link go down. Pure.
+// Network partitions as a list of cuts, each blocking one direction, and the nftables rules on the switch's ports that
+// enforce them. Packets are dropped by sender as they leave the switch, so a machine never sees its own link go down.
+// All functions are pure.
 import { type LabPlan, macOf } from './plan.ts';
 
-/** Everything is meant. */
+/** Matches every machine. */
 export const ALL = '*';
 
-/** Nothing gets from one to the other. Names of machines, or {@link ALL}. */
+/** Blocks all traffic in one direction. Both ends are machine names or {@link ALL}. */
 export interface Cut {
   readonly from: string;
   readonly to: string;
@@ -14,9 +14,9 @@ export interface Cut {
 
 export interface CutWishes {
   readonly machines: readonly string[];
-  /** Only between the machines and these; empty: from everything. */
+  /** The machines on the other side of the partition. Empty means all. */
   readonly others: readonly string[];
-  /** Only what the machines receive, or only what they send. */
+  /** Blocks only the traffic that the machines receive (`in`) or send (`out`). */
   readonly oneWay?: 'in' | 'out';
 }
 
@@ -33,7 +33,7 @@ export function cutsOf({ machines, others, oneWay }: CutWishes): Cut[] {
   return cuts;
 }
 
-/** Both lists as one, each cut once. */
+/** Merges two lists of cuts without duplicates. */
 export function withCuts(before: readonly Cut[], more: readonly Cut[]): Cut[] {
   const isIn = (cut: Cut, list: readonly Cut[]) =>
     list.some(({ from, to }) => from === cut.from && to === cut.to);
@@ -42,15 +42,15 @@ export function withCuts(before: readonly Cut[], more: readonly Cut[]): Cut[] {
   return all;
 }
 
-/** What stays cut when these machines are healed; none named: nothing. */
+/** The cuts that remain after healing these machines. An empty list heals all machines. */
 export function healed(cuts: readonly Cut[], machines: readonly string[]): Cut[] {
   if (machines.length === 0) return [];
   return cuts.filter(({ from, to }) => !machines.includes(from) && !machines.includes(to));
 }
 
 /**
- * The table in nftables' own words, which replaces the former one in one transaction. `ports`: those that are plugged
- * in; the others get their rules when they are.
+ * An nftables script that replaces the table in one transaction. `ports` lists the connected ports. Other ports get
+ * their rules when they are connected.
  */
 export function cutTable(plan: LabPlan, cuts: readonly Cut[], ports: readonly string[]): string {
   const chains = plan.machines
@@ -68,7 +68,7 @@ function egressRules(plan: LabPlan, cuts: readonly Cut[], name: string): string[
     .flatMap(({ from }) => {
       if (from === ALL) return ['drop'];
       const sender = plan.machines.find((machine) => machine.name === from);
-      // Frames of its own segment bear its hardware address; packets from behind the router only their source.
+      // Frames from the same segment have the sender's MAC address. Routed packets have only its source IP.
       return sender ? [`ether saddr ${macOf(sender.address)} drop`, `ip saddr ${sender.address} drop`] : [];
     });
 }

@@ -1,19 +1,18 @@
-// The disk of a machine's nats-server: a small file system of its own in the box's memory, which outlives the
-// machine's power and goes with the lab. To be full it is made as small as what is on it; to be freed, as
-// large as before.
+// The disk of a machine's nats-server: a small tmpfs that survives the machine's power-off and is removed with the lab.
+// The disk-full fault shrinks it to its used size, and healing restores its size.
 import { mkdirSync, statfsSync } from 'node:fs';
 import { isMounted, mount } from '../../actors/node/drivers/runtime/mounts.ts';
 import { placeOf } from '../../daemon/place.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { must } from './tools.ts';
 
-/** Taken from the box's memory only as it is used. */
+/** The maximum size. A tmpfs takes memory only as it is used. */
 const DISK_BYTES = 1024 ** 3;
 const ATTEMPTS = 20;
-/** The kernel counts a file system in memory in pages. */
+/** The kernel accounts for a tmpfs in pages. */
 const PAGE_BYTES = 4_096;
 
-/** Makes it, empty, before anything is written there. Errors: `SETUP`. */
+/** Mounts the empty disk. Call it before anything is written to the directory. Errors: `SETUP`. */
 export async function makeDisk(machineDirectory: string): Promise<void> {
   const { nats } = placeOf(machineDirectory);
   mkdirSync(nats, { recursive: true, mode: 0o700 });
@@ -27,7 +26,7 @@ export async function makeDisk(machineDirectory: string): Promise<void> {
   }
 }
 
-/** Not a byte more fits on it, as long as nothing is taken away. Errors: `SETUP`. */
+/** Shrinks the disk, so that writes fail until files are deleted. Errors: `SETUP`. */
 export async function fillDisk(machineDirectory: string): Promise<void> {
   const { nats } = placeOf(machineDirectory);
   for (let attempt = 1; ; attempt += 1) {
@@ -35,7 +34,7 @@ export async function fillDisk(machineDirectory: string): Promise<void> {
     try {
       return await resize(nats, Math.max((blocks - bfree) * bsize, PAGE_BYTES));
     } catch (error) {
-      // The kernel refuses to make it smaller than what the server has written since.
+      // The kernel refuses the new size if the server has written more in the meantime.
       if (attempt === ATTEMPTS) throw error;
     }
   }

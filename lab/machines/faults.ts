@@ -1,5 +1,5 @@
-// The faults a lab has now, in a file, so that they are found again and put back when a machine is plugged
-// in anew. What the file says is carried out as a whole each time.
+// A lab's active faults. They are stored in a file, so that later commands find them and a restarted machine gets them
+// again. Each change applies the whole file.
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -14,9 +14,9 @@ import { namespacePath } from './tools.ts';
 
 export interface Faults {
   readonly cuts: readonly Cut[];
-  /** By the machine's name. */
+  /** Network delay and loss, by machine name. */
   readonly slow: Slow;
-  /** By how many milliseconds a machine's clock is ahead. */
+  /** Clock offsets in milliseconds, by machine name. */
   readonly clocks: Readonly<Record<string, number>>;
   /** Machines whose nats-server has a full disk. */
   readonly full: readonly string[];
@@ -34,7 +34,7 @@ export function faultsOf(plan: LabPlan): Faults {
   return { ...NONE, ...(JSON.parse(text) as Partial<Faults>) };
 }
 
-/** What is left of them when these machines are healed; none named: nothing. Pure. */
+/** The faults that remain after healing these machines. An empty list heals all machines. */
 export function healedFaults(faults: Faults, machines: readonly string[]): Faults {
   if (machines.length === 0) return NONE;
   const kept = <T>(by: Readonly<Record<string, T>>) =>
@@ -47,7 +47,7 @@ export function healedFaults(faults: Faults, machines: readonly string[]): Fault
   };
 }
 
-/** Remembers them and carries them out. Errors: `SETUP` when the kernel cannot. */
+/** Stores and applies the faults. Errors: `SETUP` if the kernel lacks support. */
 export async function setFaults(plan: LabPlan, faults: Faults, clock: Clock): Promise<void> {
   const before = faultsOf(plan);
   const { faults: path } = placesOf(plan.directory);
@@ -64,7 +64,7 @@ export async function setFaults(plan: LabPlan, faults: Faults, clock: Clock): Pr
   }
 }
 
-/** Clocks and disks are the machine's own, whether it is plugged in or not. */
+/** Clock and disk faults apply whether or not the machine is connected. */
 async function applyToMachines(plan: LabPlan, before: Faults, faults: Faults): Promise<void> {
   for (const { name } of plan.machines) {
     const directory = placesOf(plan.directory).machine(name);
@@ -76,7 +76,7 @@ async function applyToMachines(plan: LabPlan, before: Faults, faults: Faults): P
   }
 }
 
-/** A machine has just been plugged in: it gets the faults it had. */
+/** Applies the stored network faults to a machine that has just been connected. */
 export async function restoreFaults(plan: LabPlan, machine: MachinePlan, clock: Clock): Promise<void> {
   await applyCuts(plan);
   const slow = faultsOf(plan).slow[machine.name];

@@ -1,5 +1,5 @@
-// How a lab begins: what it is to be is decided and written down before anything of it is made, and its switch takes
-// the addresses that were found free.
+// Creates a lab: computes and stores its plan before creating any resource, then creates the switch, which takes the
+// free address ranges.
 import { mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { ipv4Routes, machineFacts, routedCidrs } from '../../actors/node/agent/real/real-machine.ts';
 import { makePlace } from '../../daemon/place.ts';
@@ -15,7 +15,7 @@ import { makeSwitch } from './switch.ts';
 import { namespaces } from './tools.ts';
 import { inTurn } from './turn.ts';
 
-/** Errors: `SETUP`, after which nothing is left of it. */
+/** Errors: `SETUP`, after removing everything that was created. */
 export async function foundLab(wishes: Omit<LabWishes, 'taken' | 'box'>, clock: Clock): Promise<LabPlan> {
   needsRoot();
   return inTurn(async () => {

@@ -1,6 +1,5 @@
-// The registry of a lab: docker-registry on the switch, where every machine reaches it, filled from the box
-// with images made from Debian's packages. Machines have no way to the outside, so it stands in for all
-// registries.
+// The lab's image registry: docker-registry on the switch, reachable from every machine. Its images are built locally
+// from Debian packages. Machines have no external network access, so it mirrors all registries.
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pushImage } from '../registry/image.ts';
@@ -9,7 +8,7 @@ import { packageCache } from '../registry/mirror.ts';
 import { registryConfiguration, registryProgram } from '../registry/registry.ts';
 import { gatewayOf, type LabPlan, placesOf, REGISTRY_PORT, registryUrl, SWITCH } from './plan.ts';
 
-/** What can be served beside the sandboxes' own image. */
+/** The images that the registry can serve in addition to the pause image. */
 export const LAB_IMAGES = ['busybox', 'nginx'] as const;
 export type LabImage = (typeof LAB_IMAGES)[number];
 
@@ -25,7 +24,7 @@ export function registryUnit(plan: LabPlan): string[] {
   return registryProgram(configuration);
 }
 
-/** Builds and pushes; the registry must answer. Errors: `SETUP`, `UNAVAILABLE`. */
+/** Builds the images and pushes them to the running registry. Errors: `SETUP`, `UNAVAILABLE`. */
 export async function serveImages(
   plan: LabPlan,
   images: readonly LabImage[],

@@ -1,6 +1,5 @@
-// A lab: machines on one Linux box, each with a network namespace, processes, mounts and a disk of its own.
-// Everything is kept in files and in names on the box, nothing in a process: whoever knows the directory
-// can go on with it.
+// A lab: several machines on one Linux system, each with its own network namespace, processes, mounts and disk. All
+// state is in files and named kernel objects, not in a process, so any command that knows the directory can operate it.
 import { existsSync, readFileSync } from 'node:fs';
 import type { Progress } from '../../daemon/reporting.ts';
 import type { Clock } from '../../messaging/ports.ts';
@@ -27,23 +26,26 @@ export interface LabTools {
   readonly signal: AbortSignal;
 }
 
-/** What is done to machines that are there needs no more. */
+/** Operations on existing machines need only a clock. */
 type Timed = Pick<LabTools, 'clock'>;
 
 export interface MachineState extends MachinePlan {
   readonly power: Power;
-  /** Those of which it is one end. */
+  /** The cuts from or to this machine. */
   readonly cuts: readonly Cut[];
   readonly slow?: Slowness;
-  /** Its processes that stand still while others go on. */
+  /** The processes that are paused while the machine itself is running. */
   readonly paused?: readonly ProcessName[];
-  /** By how much its clock is ahead. */
+  /** How far its clock is ahead. */
   readonly clockOffsetMs?: number;
   /** Whether the disk of its nats-server is full. */
   readonly isDiskFull?: boolean;
 }
 
-/** The lab in a directory; undefined when there is none. Errors: `SETUP` when the file is none of ours. */
+/**
+ * Reads the plan of the lab in a directory, or returns undefined if there is none. Errors: `SETUP` if the file is
+ * invalid.
+ */
 export function readLab(directory: string): LabPlan | undefined {
   const { plan: path } = placesOf(directory);
   if (!existsSync(path)) return undefined;
@@ -51,12 +53,12 @@ export function readLab(directory: string): LabPlan | undefined {
     const plan = JSON.parse(readFileSync(path, 'utf8')) as LabPlan;
     if (typeof plan.name === 'string' && Array.isArray(plan.machines)) return { ...plan, directory };
   } catch {
-    // Told below.
+    // Reported below.
   }
   throw new TroupeError('SETUP', `${path} cannot be read; it was not written by troupe lab up`);
 }
 
-/** Makes all that the switch connects; resolves when all nodes of the cluster take pods. Errors: `SETUP`, `TIMEOUT`. */
+/** Starts the switch and all machines, and resolves when all nodes are Ready. Errors: `SETUP`, `TIMEOUT`. */
 export async function raiseLab(plan: LabPlan, images: readonly LabImage[], tools: LabTools): Promise<void> {
   const { clock, progress } = tools;
   const step = progress.step('starting the switch');
@@ -90,13 +92,13 @@ export async function raiseLab(plan: LabPlan, images: readonly LabImage[], tools
   }
 }
 
-/** Power on, after a power cut or a first time. Errors: `SETUP` when it is on. */
+/** Powers the machine on, unless it is already on or paused. Errors: `SETUP`. */
 export async function startMachine(plan: LabPlan, machine: MachinePlan, tools: Timed): Promise<void> {
   if (powerOf(placesOf(plan.directory).machine(machine.name)) !== 'off') return;
   await boot(plan, machine, tools);
 }
 
-/** The power is cut: all processes and the machine's own network are gone at once; its disk stays. */
+/** Simulates a power failure: kills all processes and removes the machine's network at once. The disk is kept. */
 export async function killMachine(plan: LabPlan, { name }: MachinePlan, { clock }: Timed): Promise<void> {
   await powerOff(placesOf(plan.directory).machine(name), clock);
   await unplug(plan, name);
@@ -115,7 +117,7 @@ export async function cut(plan: LabPlan, cuts: readonly Cut[], { clock }: Timed)
   await setFaults(plan, { ...faults, cuts: withCuts(faults.cuts, cuts) }, clock);
 }
 
-/** What these machines send and receive is held back for so long, and some of it lost. */
+/** Adds delay and packet loss to the traffic that these machines send and receive. */
 export async function slow(
   plan: LabPlan,
   machines: readonly string[],
@@ -127,7 +129,7 @@ export async function slow(
   await setFaults(plan, { ...faults, slow: { ...faults.slow, ...more } }, clock);
 }
 
-/** The clocks of these machines are ahead by so much from now on. */
+/** Sets the clocks of these machines ahead by `offsetMs`. */
 export async function shiftClocks(
   plan: LabPlan,
   machines: readonly string[],
@@ -139,20 +141,20 @@ export async function shiftClocks(
   await setFaults(plan, { ...faults, clocks: { ...faults.clocks, ...more } }, clock);
 }
 
-/** Nothing more can be stored by the nats-servers of these machines. */
+/** Fills the disks of the nats-servers on these machines. */
 export async function fillDisks(plan: LabPlan, machines: readonly string[], { clock }: Timed): Promise<void> {
   const faults = faultsOf(plan);
   const full = [...new Set([...faults.full, ...machines])];
   await setFaults(plan, { ...faults, full }, clock);
 }
 
-/** All faults are taken away, and what is off or stands still goes on; none named: on all machines. */
+/** Removes all faults from these machines, and starts or resumes them. An empty list heals all machines. */
 export async function heal(plan: LabPlan, machines: readonly string[], tools: Timed): Promise<void> {
   await setFaults(plan, healedFaults(faultsOf(plan), machines), tools.clock);
   for (const machine of plan.machines) {
     if (machines.length > 0 && !machines.includes(machine.name)) continue;
     const directory = placesOf(plan.directory).machine(machine.name);
-    // Also those of its processes that stood still by themselves.
+    // This also resumes processes that were paused individually.
     resume(directory);
     await startMachine(plan, machine, tools);
   }
@@ -182,7 +184,7 @@ export function needsRoot(): void {
   throw new TroupeError('SETUP', 'creating machines needs root. Run as root, or with sudo.');
 }
 
-/** Gives a machine these parts, and starts it when it is off; one that is on finds them by itself. */
+/** Writes the machine's units, and starts it if it is off. A running machine picks up new units by itself. */
 async function begin(plan: LabPlan, machine: MachinePlan, tools: Timed): Promise<void> {
   writeMachineFiles(plan, machine);
   await startMachine(plan, machine, tools);
@@ -190,7 +192,7 @@ async function begin(plan: LabPlan, machine: MachinePlan, tools: Timed): Promise
 
 async function boot(plan: LabPlan, machine: MachinePlan, { clock }: Timed): Promise<void> {
   const { name } = machine;
-  // A relay of its former life holds on to a link that is gone.
+  // A relay from before the power-off still uses a link that no longer exists.
   await unwire(plan, machine, clock);
   await plug(plan, machine);
   await restoreFaults(plan, machine, clock);

@@ -1,5 +1,5 @@
-// What a machine finds on its disk when it starts: the plan of its node, and its units, the programs that run on it.
-// Written before each start; what programs keep there themselves is left alone.
+// Writes the files that a machine needs at boot: the plan of its node, and its units, which are the programs that it
+// runs. They are rewritten before each start. Files that the programs create are left unchanged.
 import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { makePlace, namesOf, writePlan } from '../../daemon/place.ts';
@@ -39,7 +39,7 @@ export function writeMachineFiles(plan: LabPlan, machine: MachinePlan): void {
   writeUnits(plan, name, unitsOf(plan, machine));
 }
 
-/** A host or node joins when it first starts, but for the first host, with which the cluster begins. */
+/** Hosts and nodes join on their first start, except for the first host, which initializes the cluster. */
 function unitsOf(plan: LabPlan, machine: MachinePlan): Record<string, string[]> {
   const { name, parts } = machine;
   const place = makePlace(placesOf(plan.directory).machine(name));

@@ -1,5 +1,5 @@
-// The nats-server of a lab's machine as a program of its own: listens on the machine's address, over TLS, and ends when
-// the server has ended, so that the machine's init starts both again.
+// Runs the nats-server of a lab machine, on the machine's address and with TLS. This process exits when the server
+// exits, so that the machine's init restarts both.
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -17,19 +17,19 @@ import { type LabPlan, type MachinePlan, NATS_PORT, placesOf, ROUTE_PORT } from 
 
 const LOOK_MS = 200;
 
-/** What `lab up` writes down for it; private, since it holds a password. */
+/** The settings that `lab up` writes. The file is private, because it contains a password. */
 interface NatsPart {
   readonly name: string;
   readonly cluster: string;
   readonly address: string;
-  /** Addresses of all servers, when there are several, and by what they know each other. */
+  /** The route addresses of all servers, if there are several. */
   readonly routes?: readonly string[];
   readonly routeCredentials: Password;
 }
 
 const partFile = (machineDirectory: string) => join(machineDirectory, 'nats.json');
 
-/** Written for all servers together, since they share the password of their routes. */
+/** Writes the settings of all servers together, since they share the route password. */
 export function writeNatsParts(plan: LabPlan, servers: readonly MachinePlan[]): void {
   const routeCredentials = newCredentials('route');
   const routes = servers.length > 1 ? servers.map(({ address }) => `${address}:${ROUTE_PORT}`) : undefined;
@@ -40,8 +40,8 @@ export function writeNatsParts(plan: LabPlan, servers: readonly MachinePlan[]): 
 }
 
 /**
- * Resolves when the server has ended or `signal` is aborted. While its disk is full it does not run, so that the others
- * go on without it, and it is started again as soon as there is room. Errors: `SETUP`.
+ * Resolves when the server has exited or `signal` is aborted. The server is stopped while its disk is full, so that the
+ * other servers continue without it, and restarts as soon as there is free space. Errors: `SETUP`.
  */
 export async function serveNats(directory: string, clock: Clock, signal: AbortSignal): Promise<void> {
   if (!existsSync(partFile(directory))) throw new TroupeError('SETUP', `${directory} runs no nats-server`);

@@ -1,18 +1,18 @@
-// What a lab is made of, decided before anything is made: its machines, what runs on each, their names and
-// addresses. All names bear the lab's own, so that several labs fit on one box, and everything is found
-// again by them. Pure.
+// The plan of a lab: its machines with their roles, names and addresses. It is computed before anything is created. All
+// resource names contain the lab's name, so that several labs can share a system and cleanup can find their resources.
+// All functions are pure.
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
 import { TroupeError } from '../../schemas/errors.ts';
 
-/** What a machine runs. */
+/** A role that a machine runs. */
 export type Part = 'nats' | 'host' | 'node';
 
 export interface MachinePlan {
-  /** `n1`, `h1`, `s1`: also its port on the switch. */
+  /** Such as `n1`, `h1` or `s1`. It is also the name of the machine's port on the switch. */
   readonly name: string;
   readonly parts: readonly Part[];
-  /** From 0: which of the lab's segments it is plugged into. */
+  /** The index of the network segment that the machine is connected to. */
   readonly segment: number;
   readonly address: string;
 }
@@ -21,14 +21,14 @@ export interface LabPlan {
   readonly name: string;
   readonly cluster: string;
   readonly directory: string;
-  /** CIDR of each segment; a router lies between them. */
+  /** The CIDR of each segment. A router connects the segments. */
   readonly segments: readonly string[];
   readonly machines: readonly MachinePlan[];
-  /** What each node says that it has; absent: all of the box. */
+  /** The capacity that each node reports. Default: that of the whole system. */
   readonly capacity?: Amounts;
-  /** Words of the hosts: when they take a node for lost. */
+  /** Extra flags for the hosts, which set the node liveness timeouts. */
   readonly hostWords?: readonly string[];
-  /** The program that is run as nats-server; absent: the box's own. */
+  /** The path of the nats-server binary. Default: the system's. */
   readonly natsServer?: string;
 }
 
@@ -45,34 +45,34 @@ export interface LabWishes {
   readonly hosts: number;
   readonly nats: number;
   readonly segments: number;
-  /** Hosts and nats-servers on the machines of nodes rather than on machines of their own. */
+  /** Runs hosts and nats-servers on the nodes' machines instead of on separate machines. */
   readonly isShared: boolean;
-  /** What the box has, of which each node claims its share. */
+  /** The system's capacity, which is divided among the nodes. */
   readonly box: Amounts;
-  /** What each node claims instead. */
+  /** Overrides the capacity that each node reports. */
   readonly claims?: Partial<Amounts>;
   readonly hostWords?: readonly string[];
   readonly natsServer?: string;
-  /** Ranges that the box has routes for: the lab takes others. */
+  /** Whether the system already has a route to a range. The lab avoids such ranges. */
   readonly taken: (cidr: string) => boolean;
 }
 
-/** As many as the addresses of a segment are divided for. */
+/** Limited by the addresses that a segment reserves for each role. */
 export const MOST_NODES = 50;
 export const MOST_HOSTS = 20;
-/** A namespace bears it, and an interface its hash. */
+/** Network namespace names contain the lab's name, and an interface name contains its hash. */
 export const LAB_NAME = /^[a-z][a-z0-9-]{0,19}$/;
 export const NATS_PORT = 4222;
 export const ROUTE_PORT = 6222;
 export const REGISTRY_PORT = 5000;
-/** The switch, which is also the router between segments and serves images. */
+/** The switch, which also routes between segments and runs the image registry. */
 export const SWITCH = 'sw';
 const MEBIBYTE = 2 ** 20;
 const FIRST_SEGMENT = 77;
 const FIRST_OF = { node: 11, host: 61, nats: 81 } as const;
 const LETTER = { node: 'n', host: 'h', nats: 's' } as const;
 
-/** Errors: `SETUP` when the box has routes for every range that a lab could use. */
+/** Errors: `SETUP` if the system has routes for every range that a lab could use. */
 export function labPlan(wishes: LabWishes): LabPlan {
   const { name, cluster, directory } = wishes;
   const segments = segmentsFor(wishes);
@@ -92,7 +92,7 @@ export function labPlan(wishes: LabWishes): LabPlan {
   return { name, cluster, directory, segments, machines, capacity, hostWords, natsServer };
 }
 
-/** The box's processors and memory are there once, however many nodes it is divided into. */
+/** Divides the system's CPU and memory evenly among the nodes. */
 function capacityOf({ box, claims, nodes }: LabWishes): Amounts {
   const memoryBytes = Math.floor(box.memoryBytes / nodes / MEBIBYTE) * MEBIBYTE;
   return { cpuMillis: Math.floor(box.cpuMillis / nodes), memoryBytes, ...claims };
@@ -119,12 +119,12 @@ export function addressIn(segment: string, last: number): string {
   return segment.replace(/\.0\/24$/, `.${last}`);
 }
 
-/** The switch's own address in a segment, its gateway. */
+/** The switch's address in a segment, which is the segment's gateway. */
 export function gatewayOf(segment: string): string {
   return addressIn(segment, 1);
 }
 
-/** The box in the lab: how commands reach its NATS. */
+/** The address of the outer system in the lab's network, from which commands reach NATS. */
 export function boxAddress({ segments }: Pick<LabPlan, 'segments'>): string {
   return addressIn(segments[0]!, 2);
 }
@@ -133,12 +133,12 @@ export function registryUrl({ segments }: Pick<LabPlan, 'segments'>): string {
   return `http://${gatewayOf(segments[0]!)}:${REGISTRY_PORT}`;
 }
 
-/** What the host on a machine is called. */
+/** The name of the host that runs on a machine. */
 export function hostNameOf({ name }: MachinePlan): string {
   return `h${name.replace(/^\D+/, '')}`;
 }
 
-/** Where the cluster begins, with its keys. */
+/** The machine that initializes the cluster and creates its keys. */
 export function firstHost({ machines }: LabPlan): MachinePlan {
   return machines.find(({ parts }) => parts.includes('host'))!;
 }
@@ -147,24 +147,24 @@ export function namespaceOf(lab: string, machine: string): string {
   return `troupe-lab-${lab}-${machine}`;
 }
 
-/** Whether a namespace is one of the lab's. */
+/** Whether a network namespace belongs to the lab. */
 export function isNamespaceOf(lab: string, namespace: string): boolean {
   const start = namespaceOf(lab, '');
   return namespace.startsWith(start) && /^[a-z]+\d*$/.test(namespace.slice(start.length));
 }
 
-/** The lab whose switch is in a namespace of this name; undefined when it is none. */
+/** The name of the lab whose switch uses this network namespace, or undefined. */
 export function labOfSwitch(namespace: string): string | undefined {
   const [, lab] = /^troupe-lab-(.+)-sw$/.exec(namespace) ?? [];
   return lab !== undefined && LAB_NAME.test(lab) ? lab : undefined;
 }
 
-/** The box's interface into the lab; at most 15 bytes. */
+/** The name of the interface that connects the outer system to the lab. At most 15 bytes. */
 export function boxLink(lab: string): string {
   return `tlab${createHash('sha256').update(lab).digest('hex').slice(0, 9)}`;
 }
 
-/** Hardware addresses follow from addresses, so that frames can be told by who sent them. */
+/** Derives a MAC address from an IP address, so that rules can match frames by sender. */
 export function macOf(address: string): string {
   const bytes = address.split('.').map((part) => Number(part).toString(16).padStart(2, '0'));
   return ['0a', '4c', ...bytes].join(':');
@@ -173,12 +173,12 @@ export function macOf(address: string): string {
 export function placesOf(directory: string) {
   return {
     plan: join(directory, 'lab.json'),
-    /** Is there from when all of it has been made until it is taken down. */
+    /** A marker that exists from the end of a successful start until the lab is removed. */
     whole: join(directory, 'whole'),
     faults: join(directory, 'faults.json'),
     context: join(directory, 'context.json'),
     machine: (name: string) => join(directory, name),
-    /** By what a host or node joins when its machine first starts. */
+    /** The token with which a host or node joins when its machine first starts. */
     token: (name: string, role: 'host' | 'node') => join(directory, name, `join-${role}.token`),
     units: (name: string) => join(directory, name, 'units'),
     logs: (name: string) => join(directory, name, 'logs'),

@@ -1,6 +1,6 @@
-// The power of a lab's machine: on, off at once, stopped and going on. A machine's processes live in a
-// process namespace of its own below one init; who kills that takes everything away at the same moment, as
-// a power cut does. Machines are found in the process table, so that no file has to be believed.
+// Powers a lab machine on and off, and pauses and resumes it. A machine's processes run in their own PID namespace
+// under one init. Killing the init kills them all at once, like a power failure. Machines are found in the process
+// table, so there are no PID files that could be stale.
 import { spawn } from 'node:child_process';
 import { closeSync, mkdirSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -16,19 +16,18 @@ import { isRunning } from '../../messaging/system/process-state.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import { namespacePath } from './tools.ts';
 
-/** Third word of an init's command line; the machine's directory follows it. */
+/** The argument that marks an init's command line. The machine's directory follows it. */
 const MARK = 'troupe-lab-machine';
 const BOOTED_WITHIN_MS = 30_000;
 const GONE_WITHIN_MS = 10_000;
-/** Processes that are born while others are being stopped are met in the next round. */
+/** Processes that are forked while others are being stopped are caught in the next round. */
 const STOP_ROUNDS = 20;
 
 /**
- * The first program of a machine. $1 is its directory, $2 its name. What a machine keeps below /run is its
- * own and gone when it is off; below /sys it sees its own links, and the box's control groups. Each file in
- * `units` is a command line, its words ended by NUL, that is run again whenever it ends, after a delay that
- * grows while it keeps ending. What is put there later is found within a second. While it sleeps the shell
- * also collects what its processes leave behind.
+ * The init of a machine. $1 is its directory and $2 its name. /run is a private tmpfs that is lost at power-off. /sys
+ * shows the machine's own network interfaces and the system's cgroups. Each file in `units` is a NUL-separated command
+ * line, which is restarted with exponential backoff whenever it exits. New units are found within a second. The shell
+ * also reaps orphaned processes while it sleeps.
  */
 const INIT = `set -e
 directory=$1
@@ -67,7 +66,7 @@ done
 
 export type Power = 'on' | 'off' | 'paused';
 
-/** Starts a machine in its network namespace; resolves when its init is at work. Errors: `SETUP`. */
+/** Starts a machine in its network namespace, and resolves when its init is running. Errors: `SETUP`. */
 export async function powerOn(
   directory: string,
   name: string,
@@ -82,7 +81,7 @@ export async function powerOn(
     detached: true,
     cwd: '/',
     stdio: ['ignore', log, log],
-    // Nothing of the caller's settings reaches a machine.
+    // The machine does not inherit the caller's environment.
     env: { PATH: systemPath(), HOME: '/root' },
   });
   closeSync(log);
@@ -91,7 +90,7 @@ export async function powerOn(
   child.unref();
   let isUp = false;
   const isSettled = () => {
-    // While the init takes the place of who started it, it has no command line for a moment.
+    // During exec, the init process briefly has no command line.
     isUp = programOf(initOf(directory)) === 'sh';
     return isUp || isOver;
   };
@@ -103,7 +102,7 @@ export async function powerOn(
   throw new TroupeError('SETUP', `machine ${name} failed to start: ${words3.join(' ')}`);
 }
 
-/** At once, with all that runs on it. Nothing happens when it is off. */
+/** Kills all processes of the machine at once. Does nothing if it is off. */
 export async function powerOff(directory: string, clock: Clock): Promise<void> {
   // The kernel kills these when the init exits. The init itself can linger until a stopped nsenter reaps its child.
   const [, ...descendants] = processesOf(directory);
@@ -113,7 +112,7 @@ export async function powerOff(directory: string, clock: Clock): Promise<void> {
   throw new TroupeError('SETUP', `the processes of ${directory} did not exit`);
 }
 
-/** Stops every process of the machine where it stands. */
+/** Stops every process of the machine with SIGSTOP. */
 export async function pause(directory: string, clock: Clock): Promise<void> {
   for (let round = 0; round < STOP_ROUNDS; round += 1) {
     const running = processesOf(directory).filter((pid) => !isStopped(pid));
@@ -124,19 +123,19 @@ export async function pause(directory: string, clock: Clock): Promise<void> {
   throw new TroupeError('SETUP', `the processes of ${directory} cannot be stopped`);
 }
 
-/** Resolves when these stand still. Errors: `SETUP`. */
+/** Resolves when these processes are stopped. Errors: `SETUP`. */
 export async function untilStopped(pids: readonly number[], clock: Clock): Promise<void> {
   if (await holdsWithin(clock, GONE_WITHIN_MS, () => pids.every(isStopped))) return;
   throw new TroupeError('SETUP', `processes cannot be stopped: ${pids.join(' ')}`);
 }
 
-/** Stands still, or is gone. */
+/** Whether the process is stopped or has exited. */
 export function isStopped(pid: number): boolean {
   return ['T', 't', 'Z', 'X', undefined].includes(stateOf(pid));
 }
 
 export function resume(directory: string): void {
-  // Its init last, so that nothing new is born before all others go on.
+  // Resume the init last, so that it starts no new process before all others are running.
   for (const pid of processesOf(directory).reverse()) signalProcess(pid, 'SIGCONT');
 }
 
@@ -146,19 +145,19 @@ export function powerOf(directory: string): Power {
   return stateOf(init) === 'T' ? 'paused' : 'on';
 }
 
-/** The words before a command that run it on the machine, in its namespaces. Undefined when it is off. */
+/** The command prefix that runs a command in the machine's namespaces. Undefined if the machine is off. */
 export function enter(directory: string): string[] | undefined {
   const init = initOf(directory);
   if (init === undefined) return undefined;
   return ['nsenter', '--target', String(init), '--mount', '--net', '--pid', '--uts', '--ipc', '--'];
 }
 
-/** The process id, on the box, of the machine's first process. */
+/** The PID of the machine's init, as seen from outside the machine. */
 export function initOf(directory: string): number | undefined {
   return processesNaming(directory).find((pid) => isFirst(pid));
 }
 
-/** Directories of all machines that have processes, or some of these, whatever became of their files. */
+/** The directories of the machines that have an init among `pids`, even if their files were deleted. */
 export function machineDirectories(pids: readonly number[] = allProcesses()): string[] {
   const found = pids.map((pid) => machineOf(commandLine(pid)));
   return [...new Set(found.filter((directory) => directory !== undefined))];
@@ -170,12 +169,12 @@ export function processesOf(directory: string): number[] {
   return init === undefined ? [] : withDescendants([init]);
 }
 
-/** Those that were started for it: unshare outside, its init and the keepers inside. */
+/** The processes with the machine's marker: unshare outside, and the init and its restart loops inside. */
 function processesNaming(directory: string): number[] {
   return allProcesses().filter((pid) => machineOf(commandLine(pid)) === directory);
 }
 
-/** The machine's directory behind a command line. */
+/** Extracts the machine's directory from an init's command line. */
 function machineOf(words: readonly string[]): string | undefined {
   const at = words.indexOf(MARK);
   const program = basename(words[0] ?? '');
@@ -187,7 +186,7 @@ function programOf(pid: number | undefined): string | undefined {
   return pid === undefined ? undefined : basename(commandLine(pid)[0] ?? '');
 }
 
-/** Process 1 of its namespace, seen from outside. */
+/** Whether the process is PID 1 of a nested PID namespace. */
 function isFirst(pid: number): boolean {
   const numbers = /^NSpid:\s+(.*)$/m.exec(statusOf(pid))?.[1]?.split(/\s+/) ?? [];
   return numbers.length > 1 && numbers.at(-1) === '1';

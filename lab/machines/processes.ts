@@ -1,6 +1,5 @@
-// The processes of a lab's machine by what they are: the agent, containerd, a host, a nats-server. Each can be
-// killed, stopped where it stands and let go on; what keeps a machine's units alive starts again what was
-// killed. Found in the process table, among those below the machine's init.
+// Finds the agent, containerd, host and nats-server of a lab machine among the descendants of its init. Each can be
+// killed, paused and resumed. The init restarts a killed unit.
 import { basename, join } from 'node:path';
 import { commandLine, signalProcess } from '../../actors/node/drivers/runtime/processes.ts';
 import { placeOf } from '../../daemon/place.ts';
@@ -10,7 +9,7 @@ import { TroupeError } from '../../schemas/errors.ts';
 import type { MachinePlan, Part } from './plan.ts';
 import { isStopped, processesOf, untilStopped } from './power.ts';
 
-/** What is killed and paused by itself. */
+/** The processes that can be killed or paused individually. */
 export const PROCESSES = ['agent', 'containerd', 'host', 'nats'] as const;
 export type ProcessName = (typeof PROCESSES)[number];
 
@@ -21,12 +20,12 @@ const PART_OF: Readonly<Record<ProcessName, Part>> = {
   nats: 'nats',
 };
 
-/** Those that a machine is to run. */
+/** The processes that a machine should run. */
 export function processNames({ parts }: Pick<MachinePlan, 'parts'>): ProcessName[] {
   return PROCESSES.filter((name) => parts.includes(PART_OF[name]));
 }
 
-/** What a command line stands for on the machine of a directory; undefined when it is something else. Pure. */
+/** Identifies the process of this machine that has a command line. Undefined for any other program. */
 export function processName(words: readonly string[], directory: string): ProcessName | undefined {
   const { nats, node } = placeOf(directory);
   const program = basename(words[0] ?? '');
@@ -38,12 +37,12 @@ export function processName(words: readonly string[], directory: string): Proces
   return role === 'node' ? 'agent' : role === 'host' ? 'host' : undefined;
 }
 
-/** At once, with -9. Errors: `SETUP` when one does not run now. */
+/** Sends SIGKILL. Errors: `SETUP` if a process is not running. */
 export function killProcesses(directory: string, names: readonly ProcessName[]): void {
   for (const pid of found(directory, names)) signalProcess(pid, 'SIGKILL');
 }
 
-/** Errors: `SETUP` when one does not run now, or cannot be stopped. */
+/** Errors: `SETUP` if a process is not running or cannot be stopped. */
 export async function pauseProcesses(
   directory: string,
   names: readonly ProcessName[],
@@ -58,7 +57,7 @@ export function resumeProcesses(directory: string, names: readonly ProcessName[]
   for (const [name, pid] of running(directory)) if (names.includes(name)) signalProcess(pid, 'SIGCONT');
 }
 
-/** Those that stand still, on a machine that does not as a whole. */
+/** The processes that are paused, on a machine that is not paused as a whole. */
 export function pausedProcesses(directory: string): ProcessName[] {
   const stopped = new Set(running(directory).flatMap(([name, pid]) => (isStopped(pid) ? [name] : [])));
   return PROCESSES.filter((name) => stopped.has(name));

@@ -1,5 +1,5 @@
-// Waits, in bounded time, for what a lab that is being started needs next, and says what it is waiting for.
-// A time-out comes with the last words of the machine's logs.
+// Waits for each stage of a lab's startup with a timeout, and reports progress. A timeout error includes the last lines
+// of the machine's logs.
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { get } from 'node:http';
 import { join } from 'node:path';
@@ -17,7 +17,7 @@ import { firstHost, type LabPlan, type MachinePlan, NATS_PORT, placesOf, registr
 const SERVER_WITHIN_MS = 30_000;
 const IMAGES_WITHIN_MS = 15_000;
 const READY_WITHIN_MS = 60_000;
-/** More machines take longer on one box. */
+/** Added per machine, because the machines share the system's CPUs. */
 const READY_EACH_MS = 10_000;
 const LOOK_MS = 50;
 const TRY_MS = 2_000;
@@ -90,7 +90,7 @@ async function asClient<T>(
   }
 }
 
-/** Undefined while nobody answers. */
+/** Undefined while no host responds. */
 async function nodesOf(client: Client): Promise<Node[] | undefined> {
   try {
     return (await client.list('nodes')).items as Node[];
@@ -130,7 +130,7 @@ function timeout(what: string, withinMs: number, plan: LabPlan, machine: string)
   return new TroupeError('TIMEOUT', `not ready within ${withinMs / 1_000} s: ${what}${words}`);
 }
 
-/** The ends of a machine's logs, which hold no secrets. */
+/** The last lines of each of a machine's logs, which contain no secrets. */
 function lastWords(directory: string): string {
   if (!existsSync(directory)) return '';
   return readdirSync(directory)

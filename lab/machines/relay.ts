@@ -1,6 +1,6 @@
-// Holds frames back, for kernels without netem: two TAP devices on the switch and a small program between
-// them that passes each frame on when its time has come, or loses it. Perl, which every Debian has, opens
-// the devices. The program is found in the process table by its command line.
+// Delays and drops frames in userspace, for kernels without netem. A small program relays frames between two TAP
+// devices on the switch. It is written in Perl, which every Debian system has and which can open the devices. It is
+// found in the process table by its command line.
 import { spawn } from 'node:child_process';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -20,8 +20,8 @@ const READY_WITHIN_MS = 10_000;
 const GONE_WITHIN_MS = 5_000;
 
 /**
- * $ARGV: mark, directory, machine, milliseconds each way, percent lost. Frames keep their order. A queue that is full
- * loses the newest, as a router's does.
+ * $ARGV: marker, directory, machine, one-way delay in milliseconds, loss in percent. Frames keep their order. A full
+ * queue drops the newest frame, as a router does.
  */
 const RELAY = `use strict; use Fcntl; use Time::HiRes qw(time);
 my (undef, undef, $machine, $delay, $loss) = @ARGV;
@@ -57,17 +57,17 @@ while (1) {
 `;
 
 export interface Slowness {
-  /** Milliseconds each way. */
+  /** The delay in each direction. */
   readonly delayMs: number;
   readonly lossPercent: number;
 }
 
-/** The relay's two ends: one belongs into the segment, the other beside the machine's port. */
+/** The relay's two TAP devices: `outer` joins the segment, and `inner` is bridged to the machine's port. */
 export function relayEnds(machine: string) {
   return { outer: `${machine}a`, inner: `${machine}b` };
 }
 
-/** Resolves when both ends are there. Errors: `SETUP`. */
+/** Starts the relay, and resolves when both devices exist. Errors: `SETUP`. */
 export async function startRelay(
   plan: LabPlan,
   machine: string,
@@ -102,13 +102,13 @@ export async function startRelay(
   throw new TroupeError('SETUP', `${machine} cannot be slowed down: ${why}. ${cure}`);
 }
 
-/** Its devices go with it. */
+/** Kills the relay, which also removes its devices. */
 export async function endRelay(plan: LabPlan, machine: string, clock: Clock): Promise<void> {
   const pids = relaysOf(plan, machine).map(({ pid }) => pid);
   await killAndWait(pids, clock, GONE_WITHIN_MS);
 }
 
-/** What the relay of a machine does now; undefined when none runs. */
+/** The current settings of a machine's relay, or undefined if none is running. */
 export function relayOf(plan: LabPlan, machine: string): Slowness | undefined {
   return relaysOf(plan, machine)[0];
 }

@@ -1,5 +1,5 @@
-// Removes a lab: processes, namespaces, links, mounts, control groups and its own files. Works from whatever
-// state the lab was left in, and can be repeated after an interruption.
+// Removes a lab: its processes, namespaces, links, mounts, cgroups and files. It works from any state that the lab was
+// left in, and can be repeated after an interruption.
 import { rm, rmdir } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { removeCniCache } from '../../actors/node/drivers/network/cni.ts';
@@ -31,8 +31,8 @@ export interface RemovalOptions {
 }
 
 /**
- * Resolves to false when there was nothing. A lab that runs is found by its name, and leaves nothing in the directory
- * that it was made in, whichever is given. Errors: `SETUP` with what does not go.
+ * Resolves to false if there was nothing to remove. A running lab is found by name, and its own directory is cleaned up
+ * even if `options` gives a different one. Errors: `SETUP`, naming the resource that could not be removed.
  */
 export async function removeLab(options: RemovalOptions): Promise<boolean> {
   let found = false;
@@ -42,7 +42,7 @@ export async function removeLab(options: RemovalOptions): Promise<boolean> {
   return found;
 }
 
-/** Where the machines of the lab run from. */
+/** The lab directories of the machines that run in the lab's network namespaces. */
 async function directoriesOf(name: string): Promise<string[]> {
   const pids = await Promise.all((await spacesOf(name)).map(processesIn));
   return machineDirectories(pids.flat()).map((machine) => dirname(machine));
@@ -50,13 +50,13 @@ async function directoriesOf(name: string): Promise<string[]> {
 
 async function removeFrom(options: RemovalOptions): Promise<boolean> {
   const { directory, clock } = options;
-  // A directory without a plan is none of ours, or has been removed.
+  // A directory without a plan is not a lab, or has already been removed.
   const plan = readLab(directory);
   if (plan) unmarkWhole(directory);
   const machines = plan ? machineNames(plan).map(placesOf(directory).machine) : [];
   const running = new Set<string>();
   let found = plan !== undefined;
-  // A command that was killed while it made the lab may have left a program that still makes its last piece.
+  // A killed `lab up` may have left a child process that is still creating a resource.
   for (let round = 0; round < ROUNDS; round += 1) {
     const there = await removeMachines(options);
     for (const machine of there.machines) running.add(machine);
@@ -74,7 +74,9 @@ async function removeFrom(options: RemovalOptions): Promise<boolean> {
   return found;
 }
 
-/** What runs and what is plugged in goes; resolves to what there was. */
+/**
+ * Powers off the machines, and removes the uplink and the namespaces. Resolves to the machines and namespaces found.
+ */
 async function removeMachines({ name, directory, clock }: RemovalOptions) {
   const machines = machineDirectories().filter((machine) => dirname(machine) === directory);
   for (const machine of machines) await powerOff(machine, clock);
@@ -93,7 +95,7 @@ async function processesIn(space: string): Promise<number[]> {
   return stdout.split('\n').filter(Boolean).map(Number);
 }
 
-/** What is still in it, such as a command that somebody runs there, ends with it. */
+/** Kills the processes that are still in the namespace, such as a user's shell, and deletes it. */
 async function removeNamespace(space: string, clock: Clock): Promise<void> {
   for (const pid of await processesIn(space)) signalProcess(pid, 'SIGKILL');
   if (!(await holdsWithin(clock, GONE_WITHIN_MS, async () => (await processesIn(space)).length === 0))) {
@@ -105,7 +107,7 @@ async function removeNamespace(space: string, clock: Clock): Promise<void> {
   await must('ip', ['netns', 'delete', space]);
 }
 
-/** Control groups and what libcni remembers lie outside of the machine's directory. */
+/** Removes the machine's cgroups and libcni cache, which are outside its directory. */
 async function removeTraces(machine: string, clock: Clock): Promise<void> {
   const { bridge, cgroupRoot } = namesOf(machine);
   await removeCniCache(bridge);
@@ -116,7 +118,7 @@ async function removeTraces(machine: string, clock: Clock): Promise<void> {
   if (!isGone) throw new TroupeError('SETUP', `the control groups ${cgroupRoot} cannot be removed`);
 }
 
-/** The plan goes last, so that this can be done again. */
+/** Removes the plan last, so that an interrupted removal can be repeated. */
 async function removeFiles(lab: LabPlan): Promise<void> {
   const { directory } = lab;
   const { plan } = placesOf(directory);
@@ -127,7 +129,7 @@ async function removeFiles(lab: LabPlan): Promise<void> {
   await removeIfEmpty(directory);
 }
 
-/** ip(8) makes and mounts it with the first namespace of a box. One that is in use cannot be unmounted. */
+/** ip(8) creates and mounts this directory for the system's first namespace. It cannot be unmounted while in use. */
 async function removeNamespaceFolder(): Promise<void> {
   if (namesIn(NAMESPACES).length > 0) return;
   await runProgram('umount', [NAMESPACES]);

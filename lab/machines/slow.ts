@@ -1,6 +1,5 @@
-// Slow and lossy links: each packet of a machine is held back, or lost, in both directions. By the kernel's
-// netem where it has that, else by a relay between the machine's port and its segment. Asked again it does
-// nothing.
+// Adds delay and packet loss to a machine's link, in both directions. It uses the kernel's netem if available, and
+// otherwise a relay between the machine's port and its segment. All operations are idempotent.
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import type { Clock } from '../../messaging/ports.ts';
 import { type LabPlan, type MachinePlan, namespaceOf, SWITCH } from './plan.ts';
@@ -10,7 +9,7 @@ import { ipLines, linksIn, namespacePath } from './tools.ts';
 
 export type Slow = Readonly<Record<string, Slowness>>;
 
-/** The machine's link is to be so; undefined: as quick as it can be. Errors: `SETUP`. */
+/** Sets the delay and loss of the machine's link. Undefined removes them. Errors: `SETUP`. */
 export async function setSlowness(
   plan: LabPlan,
   machine: MachinePlan,
@@ -36,10 +35,10 @@ export async function setSlowness(
   ]);
 }
 
-/** The bridge that joins a machine's port and the relay's inner end. */
+/** The bridge that connects a machine's port to the relay's inner device. */
 const beside = ({ name }: MachinePlan) => `${name}d`;
 
-/** No relay is left, and the machine's port, if it is plugged in, is in its segment. */
+/** Stops the relay and moves the machine's port, if it exists, back to its segment. */
 export async function unwire(plan: LabPlan, machine: MachinePlan, clock: Clock): Promise<void> {
   const space = namespaceOf(plan.name, SWITCH);
   await endRelay(plan, machine.name, clock);
@@ -50,7 +49,10 @@ export async function unwire(plan: LabPlan, machine: MachinePlan, clock: Clock):
   await ipLines(space, [`link set ${machine.name} master ${segmentBridge(machine.segment)}`]);
 }
 
-/** At the switch for what it receives, on the machine for what it sends. False where the kernel has none. */
+/**
+ * Configures netem on the switch for inbound traffic and on the machine for outbound traffic. False if that fails, as
+ * on a kernel without netem.
+ */
 async function netem(plan: LabPlan, machine: MachinePlan, wanted: Slowness | undefined): Promise<boolean> {
   const ends = [
     [namespaceOf(plan.name, SWITCH), machine.name],

@@ -1,6 +1,6 @@
-// The cables of a lab: a switch in a network namespace of its own, one bridge a segment, a router between
-// them, a link from the box, and a machine's namespace plugged into it. The box's own routes are not
-// touched.
+// The network of a lab: a switch in its own network namespace with one bridge per segment, routing between the
+// segments, an uplink to the outer system, and a veth pair to each machine. The system's existing routes are not
+// changed.
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import {
@@ -15,10 +15,10 @@ import {
 } from './plan.ts';
 import { ipLines, linksIn, must, mustIn, namespaces } from './tools.ts';
 
-/** The bridge of a segment, on the switch. */
+/** The name of a segment's bridge on the switch. */
 export const segmentBridge = (segment: number) => `seg${segment + 1}`;
 
-/** Makes the switch with all its segments and the box's link. Errors: `SETUP`. */
+/** Creates the switch with all its segments and the uplink. Errors: `SETUP`. */
 export async function makeSwitch(plan: LabPlan): Promise<void> {
   const namespace = namespaceOf(plan.name, SWITCH);
   await must('ip', ['netns', 'add', namespace]);
@@ -32,7 +32,7 @@ export async function makeSwitch(plan: LabPlan): Promise<void> {
     ];
   });
   await ipLines(namespace, ['link set lo up', ...lines]);
-  // A router, when there is more than one segment.
+  // Enables routing between segments.
   await mustIn(namespace, 'tee', ['/proc/sys/net/ipv4/ip_forward'], '1\n');
   const link = boxLink(plan.name);
   await must('ip', ['link', 'add', link, 'type', 'veth', 'peer', 'name', 'box', 'netns', namespace]);
@@ -40,7 +40,7 @@ export async function makeSwitch(plan: LabPlan): Promise<void> {
   await ipLines(namespace, [`link set box master ${segmentBridge(0)} up`]);
 }
 
-/** Gives a machine its namespace, its link and its address. A former one is taken away first. */
+/** Creates a machine's network namespace, link and address, replacing any that exist. */
 export async function plug(plan: LabPlan, machine: MachinePlan): Promise<void> {
   const namespace = namespaceOf(plan.name, machine.name);
   const switchSpace = namespaceOf(plan.name, SWITCH);
@@ -58,23 +58,23 @@ export async function plug(plan: LabPlan, machine: MachinePlan): Promise<void> {
   await ipLines(switchSpace, [`link set ${machine.name} master ${segmentBridge(machine.segment)} up`]);
 }
 
-/** Takes the machine's link and namespace away; nothing happens when they are missing. */
+/** Deletes the machine's link and network namespace, if they exist. */
 export async function unplug(plan: LabPlan, name: string): Promise<void> {
   const namespace = namespaceOf(plan.name, name);
-  // Its end in the switch first: the name is free again only when the link is gone.
+  // Delete the switch's end first, because the name can be reused only after the link is gone.
   if ((await ports(plan)).includes(name)) {
     await must('ip', ['-n', namespaceOf(plan.name, SWITCH), 'link', 'delete', name]);
   }
   if ((await namespaces()).includes(namespace)) await must('ip', ['netns', 'delete', namespace]);
 }
 
-/** Machines that are plugged in. */
+/** The names of the machines that are connected to the switch. */
 export async function ports(plan: LabPlan): Promise<string[]> {
   const links = await linksIn(namespaceOf(plan.name, SWITCH));
   return plan.machines.map(({ name }) => name).filter((name) => links.includes(name));
 }
 
-/** Takes the box's link away, which goes with the switch by itself, too, a moment later. Idempotent. */
+/** Deletes the uplink. Deleting the switch also removes it, but asynchronously. Idempotent. */
 export async function removeBoxLink(lab: string): Promise<void> {
   const link = boxLink(lab);
   const isThere = async () => (await runProgram('ip', ['link', 'show', 'dev', link])).exitCode === 0;

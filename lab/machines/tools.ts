@@ -1,5 +1,5 @@
-// Runs ip, bridge, nft and others on the box or in one of the lab's network namespaces; what fails becomes
-// an operating error with the program's own words.
+// Runs ip, bridge, nft and other programs, on the outer system or in one of the lab's network namespaces. A failure
+// becomes a `SETUP` error with the program's stderr.
 import { runProgram } from '../../actors/node/drivers/runtime/programs.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
@@ -9,7 +9,7 @@ export function namespacePath(namespace: string): string {
   return `${NAMESPACES}/${namespace}`;
 }
 
-/** Standard output. Errors: `SETUP`. */
+/** Runs a program and returns its standard output. Errors: `SETUP`. */
 export async function must(program: string, args: readonly string[], input?: string): Promise<string> {
   const { exitCode, stdout, stderr } = await runProgram(program, args, input);
   if (exitCode === 0) return stdout;
@@ -17,7 +17,7 @@ export async function must(program: string, args: readonly string[], input?: str
   throw new TroupeError('SETUP', `${program} ${args.join(' ')}: ${words}`);
 }
 
-/** The same in a network namespace. */
+/** Like {@link must}, in a network namespace. */
 export function mustIn(
   namespace: string,
   program: string,
@@ -27,13 +27,13 @@ export function mustIn(
   return must('nsenter', [`--net=${namespacePath(namespace)}`, '--', program, ...args], input);
 }
 
-/** Lines of ip(8), in a namespace or, without one, on the box. */
+/** Runs a batch of ip(8) commands in a network namespace, or on the outer system if it is undefined. */
 export async function ipLines(namespace: string | undefined, lines: readonly string[]): Promise<void> {
   const where = namespace === undefined ? [] : ['-n', namespace];
   await must('ip', [...where, '-batch', '-'], `${lines.join('\n')}\n`);
 }
 
-/** Names of all network namespaces of the box. */
+/** The names of all network namespaces on the system. */
 export async function namespaces(): Promise<string[]> {
   const text = await must('ip', ['netns', 'list']);
   return text

@@ -1,6 +1,5 @@
-// Who may what in a lab's cluster. It begins with its first host, which has the keys, as on a user's first machine:
-// its nats-servers get their certificates from there, the box the administrator's credentials, and every other host
-// and node joins by a token of its own.
+// The credentials of a lab's cluster. The first host holds the keys, as a user's first machine does. They sign the
+// nats-server certificates and the administrator's credentials. Every other host and node joins with its own token.
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectFrom } from '../../daemon/connect.ts';
@@ -23,7 +22,7 @@ interface Waiting {
 
 const placeOn = (plan: LabPlan, name: string) => makePlace(placesOf(plan.directory).machine(name));
 
-/** Makes the keys and what is signed before anything runs; resolves to the box's way to the cluster. */
+/** Creates the keys, certificates and credentials before anything runs. Resolves to the administrator's context. */
 export async function foundTrust(
   plan: LabPlan,
   servers: readonly MachinePlan[],
@@ -52,7 +51,7 @@ export async function foundTrust(
   return own;
 }
 
-/** A token for each host and node that joins, on its machine's disk. The first host must have begun the cluster. */
+/** Writes a join token to the disk of each host and node. The first host must have initialized the cluster. */
 export async function handOutTokens(plan: LabPlan, { clock, signal }: Waiting): Promise<void> {
   const first = firstHost(plan);
   const { context: contextFile, token } = placesOf(plan.directory);
@@ -63,7 +62,7 @@ export async function handOutTokens(plan: LabPlan, { clock, signal }: Waiting): 
       for (const role of ['host', 'node'] as const) {
         if (!machine.parts.includes(role) || (role === 'host' && machine === first)) continue;
         const times = { credentialMs: CREDENTIAL_MS, expiresAt: clock.now() + TOKEN_MS };
-        // Every host has the keys, so that any of them may be lost.
+        // Every host gets the signing keys, so that the cluster survives the loss of any host.
         const spec = { role, uses: 1, ...times, ...(role === 'host' && { signs: true }) };
         const { text } = await createToken({ ...world, context }, spec);
         writePrivate(token(machine.name, role), `${text}\n`);

@@ -1,14 +1,16 @@
-// One lab at a time decides which addresses of the box are free, and takes them: two that looked at once would take the
-// same ones.
+// A system-wide lock around the allocation of address ranges, so that concurrent labs do not choose the same ones.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { TroupeError } from '../../schemas/errors.ts';
 
 const WAIT_SECONDS = 60;
-/** A directory that every box has, so that no file is left behind. */
+/** The lock is taken on a directory that always exists, so that no lock file is left behind. */
 const LOCKED = '/run';
 
-/** flock(1) has the lock for as long as this process lives and holds the pipe. Errors: `SETUP`; those of the work. */
+/**
+ * Runs `work` with the lock. flock(1) holds it while this process keeps the pipe open. Errors: `SETUP`, and those of
+ * `work`.
+ */
 export async function inTurn<T>(work: () => Promise<T>): Promise<T> {
   const words = ['--timeout', String(WAIT_SECONDS), LOCKED, 'sh', '-c', 'echo; exec cat'];
   const holder = spawn('flock', words, { stdio: ['pipe', 'pipe', 'ignore'] });

@@ -1,6 +1,5 @@
-// Whether a lab is whole. One that was interrupted while it was made or taken down, or whose box has started again
-// since, has lost what its cluster knew: it is only good for being taken down, and whoever wants more of it is told
-// so.
+// Tracks whether a lab is complete. A lab has lost its cluster state if its creation or removal was interrupted, or if
+// the system has rebooted. Such a lab can only be removed, and other commands fail with an error that explains this.
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { TroupeError } from '../../schemas/errors.ts';
 import { type LabPlan, placesOf, SWITCH } from './plan.ts';
@@ -10,12 +9,12 @@ export function markWhole({ directory }: LabPlan): void {
   writeFileSync(placesOf(directory).whole, '', { mode: 0o600 });
 }
 
-/** Before any of it is taken away. */
+/** Call it before removing any part of the lab. */
 export function unmarkWhole(directory: string): void {
   rmSync(placesOf(directory).whole, { force: true });
 }
 
-/** Errors: `SETUP` with the cure. */
+/** Errors: `SETUP`, with instructions to remove the lab. */
 export function needsWhole(plan: LabPlan): void {
   const places = placesOf(plan.directory);
   const lab = `lab "${plan.name}"`;
@@ -30,7 +29,7 @@ export function needsWhole(plan: LabPlan): void {
   }
 }
 
-/** What to do about a lab that is not as it is wanted. */
+/** The hint that tells the user how to remove a lab. */
 export function takeDown({ name, directory }: LabPlan): string {
   return `remove it first (troupe lab down --name ${name} --directory ${directory})`;
 }

@@ -1,6 +1,5 @@
-// Makes an OCI image of one layer from a root directory, writes it as an OCI archive and pushes it to a
-// registry by its HTTP API. It runs no tool and reads nothing but the root directory; the same directory
-// gives the same digest.
+// Builds a single-layer OCI image from a root directory, writes it as an OCI archive and pushes it to a registry over
+// HTTP. It runs no external tool and reads only the root directory, so the same directory gives the same digest.
 import { createHash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { promisify } from 'node:util';
@@ -14,10 +13,7 @@ const LAYER_TYPE = 'application/vnd.oci.image.layer.v1.tar+gzip';
 const EPOCH = '1970-01-01T00:00:00Z';
 const REQUEST_BOUND_MS = 30_000;
 
-/**
- * What a container of the image does unless told otherwise; the names are those of the OCI image
- * specification.
- */
+/** The defaults for the image's containers, with the field names of the OCI image specification. */
 export interface ImageConfig {
   readonly Cmd?: readonly string[];
   readonly Entrypoint?: readonly string[];
@@ -28,7 +24,7 @@ export interface ImageConfig {
   readonly Labels?: Readonly<Record<string, string>>;
 }
 
-/** An image in memory. `digest` is that of the manifest: what `name@sha256:…` means. */
+/** An image in memory. `digest` is the manifest's digest, as in `name@sha256:…`. */
 export interface Image {
   readonly layer: Buffer;
   readonly config: Buffer;
@@ -38,7 +34,7 @@ export interface Image {
 
 export type Architecture = 'amd64' | 'arm64';
 
-/** This machine's architecture by its OCI name. Throws `SETUP` where there is none of ours. */
+/** This machine's architecture by its OCI name. Throws `SETUP` if it is not supported. */
 export function machineArchitecture(): Architecture {
   if (process.arch === 'x64') return 'amd64';
   if (process.arch === 'arm64') return 'arm64';
@@ -72,7 +68,7 @@ export async function buildImage(
   return imageOf(layer, Buffer.from(JSON.stringify(description)));
 }
 
-/** Puts an image together again from its stored layer and configuration. */
+/** Reassembles an image from its stored layer and configuration. */
 export function imageOf(layer: Buffer, config: Buffer): Image {
   const manifest = Buffer.from(
     JSON.stringify({
@@ -85,7 +81,7 @@ export function imageOf(layer: Buffer, config: Buffer): Image {
   return { layer, config, manifest, digest: digestOf(manifest) };
 }
 
-/** True when the layer is, unpacked, what the configuration says it is. */
+/** Whether the uncompressed layer has the digest that the configuration lists. */
 export async function isWhole(image: Image): Promise<boolean> {
   try {
     const { rootfs } = JSON.parse(image.config.toString('utf8')) as { rootfs: { diff_ids: string[] } };
@@ -96,7 +92,7 @@ export async function isWhole(image: Image): Promise<boolean> {
 }
 
 /**
- * Writes the image as an OCI archive, as `ctr images import` reads it.
+ * Writes the image as an OCI archive for `ctr images import`.
  * @param reference full name, for example `docker.io/library/busybox:latest`
  */
 export async function writeOciArchive(image: Image, reference: string, file: string): Promise<void> {
@@ -125,9 +121,8 @@ export async function writeOciArchive(image: Image, reference: string, file: str
 }
 
 /**
- * Pushes the image as `repository:tag` and returns the digest the registry gave it. What the registry has
- * already is not sent again. Throws `UNAVAILABLE` when the registry does not answer, `SETUP` when it
- * refuses.
+ * Pushes the image as `repository:tag` and returns its digest. Blobs that the registry already has are skipped. Throws
+ * `UNAVAILABLE` if the registry does not respond, and `SETUP` if it rejects a request.
  */
 export async function pushImage(
   registry: string,

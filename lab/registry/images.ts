@@ -1,6 +1,6 @@
-// Builds the three images a first pod needs from what Debian ships: nginx from its packages, busybox from
-// busybox-static, pause from a program written here. Nothing is installed and no script of a package is
-// run; all work happens in a private directory which is removed again.
+// Builds the three images that a first pod needs: nginx from Debian's packages, busybox from busybox-static, and pause
+// from a generated program. It installs nothing and runs no package scripts. All work happens in a private temporary
+// directory.
 import { createHash } from 'node:crypto';
 import { chmod, copyFile, mkdir, mkdtemp, readdir, rm, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { pauseProgram } from './pause.ts';
 import { storedImage, storeImage } from './store.ts';
 import { runTool } from './tool.ts';
 
-/** Raised when the recipe below changes, so that stored images of the old one are not used. */
+/** Increment this when the build steps change, to invalidate cached images. */
 const NGINX_RECIPE = 1;
 const BUSYBOX = '/bin/busybox';
 const PATH = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
@@ -42,15 +42,15 @@ http {
 export type Progress = (line: string) => void;
 
 export interface BuildOptions {
-  /** Where built images are kept between runs. Default: nowhere. */
+  /** The directory that caches built images between runs. Default: no cache. */
   readonly cache?: string;
   readonly progress?: Progress;
 }
 
 /**
- * The image of Debian's nginx: serves its default page on port 80, access log on standard output.
- * @param directory private; used for the work and left as it was
- * Throws `SETUP` when the packages cannot be had.
+ * Builds an image of Debian's nginx, which serves its default page on port 80 and logs to standard output. Throws
+ * `SETUP` if the packages cannot be downloaded.
+ * @param directory a private directory for temporary files
  */
 export async function buildNginx(directory: string, options: BuildOptions = {}): Promise<Image> {
   const libraries = await librariesOf('nginx', (names) => apt('apt-cache', ['depends', ...names]));
@@ -80,7 +80,7 @@ export async function buildNginx(directory: string, options: BuildOptions = {}):
   return image;
 }
 
-/** The image of Debian's static busybox: one program and a link for each of its commands. */
+/** Builds an image of Debian's static busybox, with a symlink for each of its commands. */
 export async function buildBusybox(directory: string): Promise<Image> {
   return inside(directory, 'busybox', async (root) => {
     await addBusybox(root);
@@ -90,7 +90,7 @@ export async function buildBusybox(directory: string): Promise<Image> {
   });
 }
 
-/** The image of the program that holds a pod's namespaces. */
+/** Builds the pause image, whose process holds a pod's namespaces open. */
 export async function buildPause(directory: string): Promise<Image> {
   return inside(directory, 'pause', async (root) => {
     await writeFile(join(root, 'pause'), pauseProgram(machineArchitecture()));
@@ -99,7 +99,7 @@ export async function buildPause(directory: string): Promise<Image> {
   });
 }
 
-/** Calls `work` with a new directory in `parent` and removes it afterwards. */
+/** Calls `work` with a temporary directory in `parent`, and removes the directory afterwards. */
 async function inside<T>(parent: string, name: string, work: (path: string) => Promise<T>): Promise<T> {
   await mkdir(parent, { recursive: true, mode: 0o700 });
   const path = await mkdtemp(join(parent, `${name}-`));
@@ -110,7 +110,7 @@ async function inside<T>(parent: string, name: string, work: (path: string) => P
   }
 }
 
-/** Names the exact versions of the packages and the recipe. Asks apt's lists only, not the network. */
+/** A cache key from the exact package versions and the recipe. It reads only apt's local lists. */
 async function packagesKey(packages: readonly string[]): Promise<string> {
   const uris = await apt('apt-get', ['download', '--print-uris', ...packages]);
   const versions = uris
@@ -125,16 +125,14 @@ async function packagesKey(packages: readonly string[]): Promise<string> {
 }
 
 /**
- * One apt command; when it fails since apt’s lists are missing or old, they are fetched and it is tried
- * again.
+ * Runs an apt command. If it fails, perhaps because apt's lists are missing or outdated, updates them and retries once.
  */
 async function apt(
   program: 'apt-get' | 'apt-cache',
   args: readonly string[],
   directory?: string,
 ): Promise<string> {
-  // Without its own user apt can write into a private directory; the archives' digests are checked all the
-  // same.
+  // apt's sandbox user cannot write to a private directory, so apt runs as root. It still verifies the digests.
   const run = () =>
     runTool(program, ['-q', '-o', 'APT::Sandbox::User=root', ...args], {
       directory,
@@ -202,7 +200,7 @@ async function addAccounts(root: string): Promise<void> {
   await chmod(join(root, 'root'), 0o700);
 }
 
-/** Modes are set apart from making, since the process' umask must not show in the image. */
+/** Sets the mode with chmod, so that the process's umask does not affect the image. */
 async function addDirectory(root: string, path: string): Promise<void> {
   let whole = root;
   for (const part of path.split('/')) {

@@ -1,7 +1,6 @@
-// Stands in for the public registries where they cannot be reached: builds the images of a first pod from
-// Debian's packages, serves them from docker-registry on loopback under the names the public registries
-// use, and says where. The container runtime then pulls `nginx` the ordinary way. Nothing of it is left
-// after `stop`, but for the cache.
+// A local mirror for machines that cannot reach the public registries. It builds the images of a first pod from
+// Debian's packages, and serves them from docker-registry on loopback under their public names. The container runtime
+// then pulls `nginx` as usual. `stop` removes everything except the cache.
 import { existsSync } from 'node:fs';
 import { mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -15,7 +14,7 @@ const PUBLIC_REGISTRY = 'https://registry-1.docker.io/v2/';
 const REACHABLE_BOUND_MS = 3_000;
 
 export interface ServedImage {
-  /** As a pod names it in full, for example `docker.io/library/nginx:latest`. */
+  /** The fully qualified name, for example `docker.io/library/nginx:latest`. */
   readonly reference: string;
   readonly repository: string;
   readonly tag: string;
@@ -24,30 +23,30 @@ export interface ServedImage {
 }
 
 export interface DebianImages {
-  /** The registry's own address, `http://127.0.0.1:PORT`. */
+  /** The registry's address, `http://127.0.0.1:PORT`. */
   readonly url: string;
-  /** Registry name → address of its stand-in: what `certs.d/NAME/hosts.toml` says to containerd. */
+  /** The mirror address for each public registry, for containerd's `certs.d/NAME/hosts.toml`. */
   readonly mirrors: Readonly<Record<'docker.io' | 'registry.k8s.io', string>>;
   readonly images: readonly ServedImage[];
-  /** Ends the registry and removes what it stored. Safe to call again. */
+  /** Stops the registry and removes its data. Idempotent. */
   stop(): Promise<void>;
 }
 
 export interface DebianImagesOptions {
-  /** A private directory; a new one is made in it for the registry, and removed on `stop`. */
+  /** A private directory. The registry uses a new subdirectory, which `stop` removes. */
   readonly directory: string;
   /**
-   * Where built images are kept between runs. Default: `node_modules/.cache/troupe` of this package, if
-   * there.
+   * The directory that caches built images between runs. Default: `node_modules/.cache/troupe` of this package, if it
+   * has a `node_modules`.
    */
   readonly cache?: string;
-  /** One line for each thing that takes time. */
+  /** Called with one line for each slow step. */
   readonly progress?: Progress;
 }
 
 /**
- * True when the registry of docker.io answers within 3 s. Asks once, by HEAD, and accepts no answer but
- * that of a registry, so that a captive portal is not taken for one.
+ * Whether the docker.io registry responds to one HEAD request within 3 s. The response must have the registry API
+ * header, so that a captive portal does not count.
  */
 export async function publicRegistryReachable(url = PUBLIC_REGISTRY): Promise<boolean> {
   try {
@@ -61,8 +60,8 @@ export async function publicRegistryReachable(url = PUBLIC_REGISTRY): Promise<bo
 }
 
 /**
- * Serves nginx and busybox as docker.io has them, and pause as registry.k8s.io has it.
- * Throws `SETUP` when a Debian package is missing or cannot be downloaded.
+ * Serves nginx and busybox under their docker.io names, and pause under its registry.k8s.io name. Throws `SETUP` if a
+ * Debian package is missing or cannot be downloaded.
  *
  * @example
  * const served = await serveDebianImages({ directory: '/run/troupe', progress: (line) => show(line) });
@@ -99,9 +98,7 @@ export async function serveDebianImages(options: DebianImagesOptions): Promise<D
   }
 }
 
-/**
- * The cache of the clone this file is in, compiled or not; undefined where the package has no node_modules.
- */
+/** The image cache in this package's node_modules, or undefined if the package has no node_modules. */
 export function packageCache(): string | undefined {
   const modules = join(dirname(ownFile('package.json')), 'node_modules');
   return existsSync(modules) ? join(modules, '.cache', 'troupe') : undefined;

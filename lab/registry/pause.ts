@@ -1,8 +1,7 @@
-// Writes the program that holds a pod's namespaces open: a static ELF file of some 200 bytes, put together
-// here so that no compiler is needed. It ignores SIGCHLD, so that the kernel reaps what dies in a shared
-// process namespace, blocks SIGTERM and SIGINT, waits for one of them and leaves with 0. Waiting for
-// *blocked* signals is what makes this work as process 1, for which the kernel drops signals that are
-// neither blocked nor caught.
+// Generates the pause program, which holds a pod's namespaces open. It is a static ELF file of about 200 bytes,
+// assembled here so that no compiler is needed. It ignores SIGCHLD, so that the kernel reaps zombies in a shared PID
+// namespace. It blocks SIGTERM and SIGINT, waits for either, and exits with 0. The signals must be blocked, because the
+// kernel drops signals to PID 1 that are neither blocked nor caught.
 import type { Architecture } from './image.ts';
 
 const SIGCHLD = 17;
@@ -13,7 +12,7 @@ const LOAD_ADDRESS = 0x400000;
 const HEADER_BYTES = 64;
 const PROGRAM_HEADER_BYTES = 56;
 
-/** The whole executable file. */
+/** Returns the executable file. */
 export function pauseProgram(architecture: Architecture): Buffer {
   const code = architecture === 'amd64' ? amd64() : arm64();
   return Buffer.concat([elf(architecture === 'amd64' ? 62 : 183, code.length), code]);
@@ -27,12 +26,12 @@ function elf(machine: number, codeBytes: number): Buffer {
   b.writeUInt16LE(machine, 18);
   b.writeUInt32LE(1, 20);
   b.writeBigUInt64LE(BigInt(LOAD_ADDRESS + HEADER_BYTES + PROGRAM_HEADER_BYTES), 24); // entry point
-  b.writeBigUInt64LE(BigInt(HEADER_BYTES), 32); // where the program header is
+  b.writeBigUInt64LE(BigInt(HEADER_BYTES), 32); // program header offset
   b.writeUInt16LE(HEADER_BYTES, 52);
   b.writeUInt16LE(PROGRAM_HEADER_BYTES, 54);
   b.writeUInt16LE(1, 56); // one program header
   b.writeUInt16LE(64, 58);
-  b.writeUInt32LE(1, 64); // loaded
+  b.writeUInt32LE(1, 64); // PT_LOAD
   b.writeUInt32LE(5, 68); // readable and executable
   b.writeBigUInt64LE(BigInt(LOAD_ADDRESS), 80);
   b.writeBigUInt64LE(BigInt(LOAD_ADDRESS), 88);
@@ -52,7 +51,7 @@ function amd64(): Buffer {
   const wait = `4889e7 31f6 31d2 41ba${imm(8)} ${call(128)} 85c0`; // rt_sigtimedwait(rsp, 0, 0, 8); test eax, eax
   const waitBytes = wait.replaceAll(' ', '').length / 2;
   const code = [
-    '4883ec20 31c0 4889442408 4889442410 4889442418', // 32 zeroed bytes on the stack, but for the first 8
+    '4883ec20 31c0 4889442408 4889442410 4889442418', // reserve 32 stack bytes, zero the last 24
     `48c70424${imm(SIG_IGN)}`,
     `bf${imm(SIGCHLD)} 4889e6 31d2 41ba${imm(8)} ${call(13)}`, // rt_sigaction(SIGCHLD, rsp, 0, 8)
     `48c70424${imm(STOP_SIGNALS)}`,

@@ -1,6 +1,5 @@
-// Runs Debian's docker-registry on loopback with a configuration of its own. The port is the system's
-// choice unless one is given, so that any number of registries run side by side. What is started here never
-// listens outside 127.0.0.1 and never outlives the process that started it.
+// Runs Debian's docker-registry on loopback with a generated configuration. The port is ephemeral by default, so that
+// several registries can run at once. The registry listens only on 127.0.0.1 and exits with its parent process.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
@@ -11,18 +10,18 @@ import { TroupeError } from '../../schemas/errors.ts';
 const READY_BOUND_MS = 15_000;
 const STOP_BOUND_MS = 5_000;
 const KEPT_LINES = 20;
-/** The letters of bcrypt's salts. The last of a salt carries two bits only, which libcrypt reads leniently. */
+/** The alphabet of bcrypt salts. A salt's last character carries only two bits, but libcrypt accepts any character. */
 const SALT = './ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789';
 
-/** Default of the address a registry listens on. */
+/** The default listen address. */
 const LOOPBACK = '127.0.0.1';
 
 export interface RegistryOptions {
-  /** A private directory; configuration and blobs are kept in it. Made with mode 0700 when missing. */
+  /** A private directory for the configuration and blobs. Created with mode 0700 if it is missing. */
   readonly directory: string;
-  /** Default: a free one. */
+  /** Default: a free port. */
   readonly port?: number;
-  /** Names and passwords of those who may use it. Default: everybody may. */
+  /** Passwords by user name. Default: no authentication. */
   readonly users?: Readonly<Record<string, string>>;
 }
 
@@ -31,20 +30,20 @@ export interface Registry {
   readonly url: string;
   readonly port: number;
   readonly pid: number;
-  /** Ends the process; what it stored stays. Safe to call again. */
+  /** Terminates the process and keeps its data. Idempotent. */
   stop(): Promise<void>;
 }
 
 /**
- * Starts a registry and resolves when it answers.
- * Throws `SETUP` when docker-registry is not installed, cannot listen, or does not answer within 15 s.
+ * Starts a registry and resolves when it responds. Throws `SETUP` if docker-registry is not installed, cannot listen,
+ * or does not respond within 15 s.
  */
 export async function startRegistry(options: RegistryOptions): Promise<Registry> {
   await mkdir(options.directory, { recursive: true, mode: 0o700 });
   const configuration = join(options.directory, 'registry.yml');
   await writeFile(configuration, registryConfiguration(options), { mode: 0o600 });
   if (options.users) await writeFile(passwordFile(options), await htpasswd(options.users), { mode: 0o600 });
-  // The environment is left out but for PATH, since REGISTRY_* variables would override the configuration.
+  // Pass only PATH, since REGISTRY_* variables would override the configuration.
   const environment = { PATH: `${process.env.PATH ?? ''}:/usr/sbin:/usr/bin:/sbin:/bin` };
   const words = ['--pdeathsig', 'TERM', ...registryProgram(configuration)];
   const child = spawn('setpriv', words, {
@@ -70,14 +69,16 @@ export async function startRegistry(options: RegistryOptions): Promise<Registry>
   }
 }
 
-/** The command line that serves what a configuration says. */
+/** The command line that runs the registry with a configuration file. */
 export function registryProgram(configuration: string): string[] {
   return ['docker-registry', 'serve', configuration];
 }
 
-/** For a registry that somebody else runs, `host` may be an address beyond loopback. */
+/**
+ * The text of the configuration file. A caller that runs the registry itself may set `host` to a non-loopback address.
+ */
 export function registryConfiguration(options: RegistryOptions & { readonly host?: string }): string {
-  // YAML reads JSON, and JSON needs no care about characters in paths.
+  // JSON is valid YAML, and escapes special characters in paths.
   return `${JSON.stringify(
     {
       version: 0.1,
@@ -98,7 +99,10 @@ function passwordFile({ directory }: RegistryOptions): string {
   return join(directory, 'htpasswd');
 }
 
-/** Lines of user and bcrypt hash. Perl, which every Debian has, asks libcrypt; the password goes over a pipe. */
+/**
+ * Generates an htpasswd file with bcrypt hashes. Perl, which every Debian system has, calls libcrypt. The password is
+ * passed through a pipe.
+ */
 async function htpasswd(users: Readonly<Record<string, string>>): Promise<string> {
   const lines: string[] = [];
   for (const [user, password] of Object.entries(users)) {
@@ -116,7 +120,7 @@ async function htpasswd(users: Readonly<Record<string, string>>): Promise<string
   return lines.join('');
 }
 
-/** Resolves with the port of docker-registry's own line `listening on 127.0.0.1:PORT`. */
+/** Resolves to the port in docker-registry's log line `listening on 127.0.0.1:PORT`. */
 function listening(child: ChildProcess): Promise<number> {
   return new Promise((resolve, reject) => {
     const last: string[] = [];
@@ -125,7 +129,7 @@ function listening(child: ChildProcess): Promise<number> {
       () => fail(`docker-registry was not ready within ${READY_BOUND_MS} ms`),
       READY_BOUND_MS,
     );
-    // Lines are read for as long as it runs, so that the pipe never fills up.
+    // Keep reading while the process runs, so that the pipe never fills up.
     createInterface({ input: child.stderr! }).on('line', (line) => {
       const port = /listening on 127\.0\.0\.1:(\d+)/.exec(line)?.[1];
       if (port !== undefined) {

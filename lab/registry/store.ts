@@ -1,11 +1,10 @@
-// Keeps built images on disk under a key that names everything they were made from, so that the second run
-// builds nothing. A stored image is only believed after its digests have been checked. Several processes
-// may use one store.
+// A disk cache of built images, keyed by all their inputs, so that later runs build nothing. A cached image is used
+// only after its digests are verified. Several processes may share the cache.
 import { mkdir, mkdtemp, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type Image, imageOf, isWhole } from './image.ts';
 
-/** The image kept under `key`, or undefined when there is none or it is damaged. */
+/** The image cached under `key`, or undefined if it is missing or corrupt. */
 export async function storedImage(directory: string, key: string): Promise<Image | undefined> {
   try {
     const layer = await readFile(join(directory, key, 'layer'));
@@ -16,7 +15,9 @@ export async function storedImage(directory: string, key: string): Promise<Image
   }
 }
 
-/** Keeps `image` under `key`. Written aside and then renamed, so that a half-written image is never seen. */
+/**
+ * Caches `image` under `key`. It is written to a temporary directory and renamed, so readers never see a partial image.
+ */
 export async function storeImage(directory: string, key: string, image: Image): Promise<void> {
   await mkdir(directory, { recursive: true, mode: 0o700 });
   const aside = await mkdtemp(join(directory, `${key}.`));
@@ -27,7 +28,7 @@ export async function storeImage(directory: string, key: string, image: Image): 
     await rename(aside, join(directory, key));
   } catch (error) {
     await rm(aside, { recursive: true, force: true });
-    // Somebody else stored the same image in the meantime: theirs is as good.
+    // Another process has stored the same image in the meantime.
     if ((error as NodeJS.ErrnoException).code !== 'ENOTEMPTY') throw error;
   }
 }

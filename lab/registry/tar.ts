@@ -1,6 +1,5 @@
-// Writes a directory as a tar archive that depends on nothing but names, modes, links and contents: owner
-// 0, time 0, entries in byte order. So the same root directory gives the same digest on every machine. It
-// never follows links.
+// Writes a directory as a reproducible tar archive: owner 0, time 0, entries in byte order. It depends only on names,
+// modes, links and contents, so the same directory gives the same digest on every machine. Symlinks are not followed.
 import { lstat, readdir, readFile, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
@@ -8,15 +7,15 @@ import { type Headers, pack } from 'tar-stream';
 
 type Entry = Headers & { readonly body?: Uint8Array };
 
-/** One file given by its contents, for archives that are not on disk. */
+/** A file in memory. */
 export interface TarFile {
   readonly name: string;
   readonly body: Uint8Array;
 }
 
 /**
- * The tar archive of everything under `root`. Files, directories and symbolic links are archived; sockets,
- * devices and FIFOs are left out, since an image must not carry them.
+ * The tar archive of the files, directories and symbolic links under `root`. Sockets, devices and FIFOs are skipped,
+ * since an image must not contain them.
  */
 export async function tarOfDirectory(root: string): Promise<Buffer> {
   const entries: Entry[] = [];

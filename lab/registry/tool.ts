@@ -1,15 +1,15 @@
-// Runs one of the machine's programs by its argument list, never through a shell, and keeps what it
-// printed. A program that fails becomes an operating error with its own last words.
+// Runs an external program without a shell and captures its output. A failure becomes a `SETUP` error with the last
+// lines of the program's stderr.
 import { execFile } from 'node:child_process';
 import { TroupeError } from '../../schemas/errors.ts';
 
 export interface ToolOptions {
   readonly directory?: string;
-  /** The program is ended when it takes longer. */
+  /** The program is terminated after this time. */
   readonly boundMs: number;
 }
 
-/** Standard output of the program. Throws `SETUP` when it cannot be started, fails or takes too long. */
+/** Returns the program's standard output. Throws `SETUP` if it cannot be started, fails or times out. */
 export function runTool(program: string, args: readonly string[], options: ToolOptions): Promise<string> {
   return new Promise((resolve, reject) => {
     execFile(

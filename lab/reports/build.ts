@@ -6,7 +6,7 @@ import { hasFailed, type Report, type SeedReport } from './report.ts';
 
 const MAX_RUN_WARNINGS = 20;
 
-/** What a report needs of every run. */
+/** The fields of a run that a report needs. */
 export type RunSummary = SeedReport & Pick<RunResult, 'steps' | 'warnings'>;
 
 export function summaryOf({

@@ -1,4 +1,4 @@
-// The components of a lab report: the verdict, each failure with its timeline, and what the faults hit.
+// The components of a lab report: the verdict, each failure with its timeline, and the targets of the faults.
 import type { VNode } from 'preact';
 import { timeLabel } from '../../dashboard/timeline/axis.ts';
 import { Timeline } from '../../dashboard/timeline/timeline.tsx';

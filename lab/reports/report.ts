@@ -53,7 +53,7 @@ export function shortList(items: readonly Seed[], limit = MAX_LISTED): string {
   return items.slice(0, limit).join(', ') + (more > 0 ? ` and ${more} more` : '');
 }
 
-/** What a fault hit most often. */
+/** Formats a fault's most frequent targets. */
 export function hitsText({ hitCounts }: Pick<FaultTotal, 'hitCounts'>): string {
   const sorted = Object.entries(hitCounts).sort(([, left], [, right]) => right - left);
   const items = sorted.map(([what, count]) => `${what.replace(/^default\//, '')} (${count})`);

@@ -1,4 +1,4 @@
-// What a run does and checks if the user does not say.
+// The default faults and invariants, for runs that specify none.
 import type { ScenarioSpec } from './spec.ts';
 
 export const DEFAULT_INVARIANTS: ScenarioSpec['invariants'] = [
@@ -29,7 +29,7 @@ export const DEFAULT_SPEC: ScenarioSpec = {
         { type: 'store-outage', duration: '10s' },
       ],
     },
-    // These last for the whole phase, so that they hit the recovery from the others.
+    // These last for the whole phase, so that they also affect the recovery from the other faults.
     { type: 'message-loss', percent: 1 },
     { type: 'message-duplication', percent: 2 },
     { type: 'message-reordering', percent: 2 },

@@ -113,7 +113,7 @@ function readScenario(value: unknown, options: ScenarioOptions): Scenario {
     const { causes } = findings;
     if (causes.length > 0) throw new TroupeError('INVALID', causesText(causes), { details: { causes } });
   };
-  // The fields of another kind are not worth listing.
+  // For a document of another kind, report only the kind and not every field.
   if (isPlainObject(value) && value.kind) oneOf(HEADER.kind)(value.kind, 'kind', findings);
   throwIfInvalid();
   const { metadata, spec } = fileReader(options.readFile)(value, '', findings);
@@ -159,7 +159,7 @@ export function parseScenario(
   }
 }
 
-/** The scenario of a run that names none. */
+/** The scenario that a run uses if none is given. */
 export function defaultScenario(options: ScenarioOptions = {}): Scenario {
   return parseScenario(DEFAULT_SPEC, 'default', options);
 }

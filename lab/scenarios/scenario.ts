@@ -1,4 +1,4 @@
-// A parsed scenario: the cluster, what happens to it, and what must hold. It is plain JSON with all defaults filled
+// A parsed scenario: the cluster, the faults and steps, and the invariants. It is plain JSON with all defaults filled
 // in. A duration field of the file, such as `maxGap: 60s`, becomes milliseconds here: `maxGapMs: 60000`.
 import type { KubeObject } from '../../schemas/object.ts';
 
@@ -64,8 +64,8 @@ export interface StepBase {
   /** A label for reports. */
   readonly name?: string;
   /**
-   * The delay after the start of the enclosing group, or after the previous step of a `serial` group. Absent: no
-   * delay inside a group. At the top level the seed picks the moment, unless the fault lasts for the whole phase.
+   * The delay after the start of the enclosing group, or after the previous step of a `serial` group. Absent: no delay
+   * inside a group. At the top level the seed picks the start time, unless the fault lasts for the whole phase.
    */
   readonly atMs?: number;
 }
@@ -96,7 +96,7 @@ export type FaultStep =
   | Of<'container-kill', Targeted & { readonly container?: string }>
   | Of<'probe-failure', Targeted & Lasting & { readonly container?: string }>
   | Of<'pull-failure', Targeted & Lasting & { readonly image?: string }>
-  /** `in` drops what is sent to the target, and `out` what the target sends. */
+  /** `in` drops the traffic to the target, and `out` the traffic from it. */
   | Of<'partition', Targeted & Lasting & { readonly direction: 'both' | 'in' | 'out' }>
   | Of<'message-loss' | 'message-duplication', OnMessages>
   /** `message-delay` adds `delayMs`. `message-reordering` adds a random delay of up to `delayMs`. */
@@ -116,7 +116,7 @@ export interface ObjectName {
   readonly name: string;
 }
 
-/** What a user does during the run. */
+/** A user action during the run. */
 export type ActionStep =
   | Of<'apply', { readonly objects: readonly KubeObject[] }>
   | Of<'delete', { readonly object: ObjectName }>
@@ -130,7 +130,7 @@ export type ActionStep =
 export type GroupStep =
   /** In a `serial` group, a step starts when the previous one has ended. */
   | Of<'serial' | 'parallel', { readonly steps: readonly Step[] }>
-  /** The seed draws `count` steps, with repetition, and a moment for each. */
+  /** The seed draws `count` steps, with repetition, and a start time for each. */
   | Of<'random', { readonly steps: readonly Step[]; readonly count: number }>;
 
 export type Step = FaultStep | ActionStep | GroupStep;

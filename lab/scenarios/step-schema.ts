@@ -82,7 +82,7 @@ const event = scalar('an object with a type', (value) =>
   isPlainObject(value) && typeof value.type === 'string' ? value : undefined,
 );
 
-/** The value is not quoted, because it could be a Secret. */
+/** Errors do not quote the value, because it could be a Secret. */
 const manifest: Read<unknown> = (value, path, findings) => {
   const isNamed = isPlainObject(value) && value.kind && isPlainObject(value.metadata) && value.metadata.name;
   if (!isNamed) findings.required(path, 'an object with kind and metadata.name');

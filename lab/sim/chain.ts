@@ -1,4 +1,4 @@
-// Picks from a trace the few messages, state changes and effects that lead from a fault to a violation.
+// Selects from a trace the messages, state changes and effects that lead from a fault to a violation.
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { EndpointSlice } from '../../schemas/service/endpoint-slice.ts';
 import type { TimedLine } from '../engine/explanation.ts';
@@ -8,7 +8,7 @@ import { type SimTrace, shortSubject } from './trace.ts';
 
 const FIRST_LINES = 3;
 const LAST_LINES = 6;
-/** What an actor was doing this long before a fault is part of the story. */
+/** The chain includes events from this long before the fault. */
 const LEAD_MS = 200;
 
 type Change = Extract<TraceEvent, { type: 'change' }>;

@@ -1,5 +1,5 @@
-// Time as one simulated process has it: a view of the timeline that can be skewed, held and ended. While a process is
-// paused none of its timers run; they run, late and in their order, when it goes on. After its crash nothing runs.
+// The clock of one simulated process: a view of the timeline that can be skewed, paused and stopped. The timers of a
+// paused process are deferred, and run in order when it resumes. After a crash, no timer runs.
 import type { Clock, Timer } from '../../messaging/ports.ts';
 import type { Timeline } from './timeline.ts';
 
@@ -7,7 +7,7 @@ import type { Timeline } from './timeline.ts';
 export const START_MS = 1_767_225_600_000;
 
 export class ProcessClock implements Clock {
-  /** How far this machine's idea of the time of day is ahead. */
+  /** How far this machine's wall clock is ahead. */
   skewMs = 0;
   private readonly timeline: Timeline;
   private held: (() => void)[] | undefined;
@@ -23,7 +23,7 @@ export class ProcessClock implements Clock {
     return this.held !== undefined;
   }
 
-  /** Timers that are armed or held. */
+  /** The number of pending timers, including deferred ones. */
   get armed(): number {
     return this.live;
   }
@@ -82,7 +82,7 @@ export class ProcessClock implements Clock {
     return this.sleepers.get(signal)!;
   }
 
-  /** Runs now, or when the process goes on, or never when it has ended. */
+  /** Runs the callback now, or when the paused process resumes. Drops it if the process has terminated. */
   whenAwake(run: () => void): void {
     if (this.ended) return;
     if (this.held) this.held.push(run);
@@ -96,11 +96,11 @@ export class ProcessClock implements Clock {
   resume(): void {
     const held = this.held ?? [];
     this.held = undefined;
-    // One step each, so that what they cause is interleaved with the rest of the world.
+    // One step per callback, so that their effects interleave with other processes.
     for (const run of held) this.timeline.after(0, () => this.whenAwake(run));
   }
 
-  /** The process is gone. */
+  /** Called when the process terminates. */
   end(): void {
     this.ended = true;
     this.held = undefined;

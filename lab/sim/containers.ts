@@ -1,5 +1,5 @@
-// What really runs in a simulation: containers that behave as the scenario describes their images, and the Services
-// that they make available.
+// The containers that actually run in a simulation, and the Services that they make available. Containers behave as the
+// scenario's `images` specify.
 
 import type { SimulatedRun } from '../../actors/node/drivers/simulated/runtime-images.ts';
 import type { ContainerConfig } from '../../actors/node/ports/runtime.ts';
@@ -132,7 +132,7 @@ export class SimContainers {
 
   #start(node: SimNode, id: string): void {
     const container = node.runtime.runningContainers().find(({ birth }) => birth.id === id);
-    // Sandboxes start, too.
+    // The runtime also reports the start of sandboxes.
     if (!container) return;
     const instance = this.#created.get(container.birth.config)!;
     this.running.set(id, instance);

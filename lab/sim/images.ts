@@ -1,4 +1,4 @@
-// Matches the image patterns of a scenario, and decides how a simulated container ends.
+// Matches the image patterns of a scenario, and decides when and how a simulated container exits.
 
 import { completionMs } from '../../actors/node/drivers/simulated/completion.ts';
 import type { SimulatedRun } from '../../actors/node/drivers/simulated/runtime-images.ts';

@@ -1,5 +1,5 @@
 // A host or node of a simulated cluster across its restarts. Faults on one member can overlap: each returns the
-// function that heals it, and the member recovers when the last one has.
+// function that heals it, and the member recovers when all are healed.
 import type { ProcessOptions, SimProcess } from './process.ts';
 
 export type NewProcess = (name: string, options?: Partial<ProcessOptions>) => SimProcess;

@@ -27,7 +27,7 @@ const DISK_BYTES = 100 * 2 ** 30;
 
 export interface SimNodeOptions {
   readonly name: string;
-  /** Default: the name. Two machines can claim one node name. */
+  /** Default: the node name. Two machines can use the same node name. */
   readonly machine?: string;
   readonly address: string;
   readonly agent: Partial<AgentOptions>;

@@ -1,6 +1,6 @@
-// One simulated operating-system process: the ports it is given, with the power to pause it, skew its clock or end it.
-// Whatever reaches it — a message, an answer, a stored write's reply, a watched entry — waits while it is paused, as
-// it would wait in the socket of a stopped process. Code behind these ports cannot tell.
+// A simulated operating-system process with its ports. It can be paused, crashed or given a skewed clock. While it is
+// paused, incoming messages, replies, write acknowledgements and watch entries are queued, as in the socket buffer of a
+// stopped process. This is transparent to the code that uses the ports.
 import type { MemoryNetwork } from '../../messaging/memory/index.ts';
 import type {
   Bucket,
@@ -34,11 +34,11 @@ export interface ProcessOptions {
   /** Receives the log of the process. */
   readonly log?: (line: string) => void;
   readonly random: Random;
-  /** Told of each write that its writer knows to be done. */
+  /** Called for each write whose acknowledgement reaches this process. */
   readonly onAcknowledged?: (write: Acknowledged) => void;
   /** Intercepts each message when the process receives it. */
   readonly wrapMessage?: (message: Message) => Message;
-  /** Puts something in front of the store: how a fault is planted. */
+  /** Wraps each bucket, to inject a fault. */
   readonly wrapBucket?: (bucket: Bucket) => Bucket;
 }
 
@@ -65,7 +65,7 @@ export class SimProcess {
     };
   }
 
-  /** Subscriptions that are open. */
+  /** The number of open subscriptions. */
   get subscriptions(): number {
     return this.open;
   }
@@ -78,7 +78,7 @@ export class SimProcess {
     this.clock.resume();
   }
 
-  /** Ends it from one instant to the next; nothing of it runs any more. */
+  /** Kills the process immediately. None of its code runs afterwards. */
   crash(): void {
     this.alive = false;
     this.options.network.crash(this.name);
@@ -95,7 +95,7 @@ export class SimProcess {
     };
   }
 
-  /** Settles as the promise does, but not while the process is paused. */
+  /** Settles like the promise, but only while the process is running. */
   private async awake<T>(promise: Promise<T>): Promise<T> {
     try {
       const value = await promise;
@@ -112,8 +112,8 @@ export class SimProcess {
   }
 
   /**
-   * Something outside the process that it may use, such as the machine's container runtime: it goes on when the process
-   * is gone, but no answer of it reaches the process while that is paused, or ever after its end.
+   * Wraps an external dependency, such as the machine's container runtime. The dependency outlives the process, but its
+   * results are deferred while the process is paused and dropped after a crash.
    */
   outside<T extends object>(thing: T): T {
     return new Proxy(thing, {

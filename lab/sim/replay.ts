@@ -24,9 +24,9 @@ export async function checkDeterminism(options: SeedOptions): Promise<SimResult>
 }
 
 /**
- * Removes faults from a failed run until it needs every remaining one to fail in the same way. User steps stay, since
- * an `eventually` would fail without them for another reason. A run that does not replay is returned with its
- * `divergence`.
+ * Removes faults from a failed run until every remaining fault is needed for the same failure. User steps are kept,
+ * since an `eventually` invariant would fail without them for another reason. A run that does not replay is returned
+ * with its `divergence`.
  */
 export async function shrink(file: ReplayFile, options: ReplayOptions = {}): Promise<SimResult> {
   let best = await replay(file, options);

@@ -1,10 +1,10 @@
-// The scheduler of a simulation. It owns the timers of all processes. Time stands still until no promise can continue,
-// and then jumps to the next timer, so one seed is one run.
+// The scheduler of a simulation. It owns the timers of all processes. Virtual time does not advance until no promise
+// can continue, and then jumps to the next timer, so a seed always produces the same run.
 import { Heap } from '../../messaging/heap.ts';
 import type { Random, Timer } from '../../messaging/ports.ts';
 import { settled } from '../../messaging/system/index.ts';
 
-/** More timers than this at one instant are an endless loop. */
+/** More timers than this at one instant indicate an infinite loop. */
 const MAX_PER_INSTANT = 100_000;
 /** The real event loop gets a turn after this many instants, for signals and the timeouts of test runners. */
 const INSTANTS_PER_TURN = 4_096;
@@ -49,7 +49,7 @@ export class Timeline {
     return timer;
   }
 
-  /** Makes `advance` and `until` reject at the next instant. The first error counts. */
+  /** Makes `advance` and `until` reject at the next instant. The first error wins. */
   fail(error: Error): void {
     this.#failure ??= error;
   }

@@ -143,7 +143,7 @@ export class SimTrace {
       const word =
         bytes[index]! | (bytes[index + 1]! << 8) | (bytes[index + 2]! << 16) | (bytes[index + 3]! << 24);
       low = imul(low ^ word, 0x01000193);
-      // A product carries a difference only upwards, so the top byte of a word is folded back down.
+      // Multiplication propagates a difference only to higher bits, so the high bits are folded back down.
       low ^= low >>> 15;
       high = imul(high ^ low, 0x85ebca6b);
     }

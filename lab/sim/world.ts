@@ -24,10 +24,13 @@ import { CLUSTER, isHeartbeat } from './trace.ts';
 const SHARDS = 16;
 const START_MS = 60_000;
 const START_POLL_MS = 100;
-/** A user's effect stands for I/O, so its result takes up to this long. A crash meanwhile makes it run again. */
+/** A user's effect represents I/O, so its result takes up to this long. A crash in that time makes it run again. */
 const MAX_EFFECT_MS = 100;
 
-/** Constant, so that messages keep their order as in NATS. Heartbeats are most messages, and need no timer. */
+/**
+ * Latency is constant, so that messages keep their order as in NATS. Heartbeats, the most frequent messages, skip it to
+ * avoid a timer each.
+ */
 const LATENCY: NetworkFaults = {
   onMessage: (_from, _to, subject) => (isHeartbeat(subject) ? 'deliver' : { delayMs: 0.5 }),
   onWrite: () => ({ delayMs: 1, replyDelayMs: 1 }),
@@ -127,7 +130,10 @@ export class SimWorld extends SimCluster implements LabWorld {
     return node;
   }
 
-  /** An effect that has sent no request and outlasts its instant waits for something outside the simulation. */
+  /**
+   * Warns about an effect that has sent no request and is still pending after its instant, since it must be waiting for
+   * something outside the simulation.
+   */
   #detectRealWait<T>(
     name: string,
     scope: EffectScope,

@@ -1,4 +1,4 @@
-// Checks deletions. They leave no stamp, so each object that disappeared is matched with a request of its own.
+// Checks deletions. They leave no stamp, so each object that disappeared is matched with a distinct delete request.
 import { hasSucceeded, isRefused, type Operation, type Tick } from '../history.ts';
 import { type Evidence, groupBy, type SeenVersion } from './evidence.ts';
 import { appliedDespiteRefusal, type Finding, finding } from './finding.ts';
@@ -9,7 +9,7 @@ const NEVER = Number.POSITIVE_INFINITY;
 interface Lifetime {
   readonly first: SeenVersion;
   readonly firstSeen: Tick;
-  /** It still existed after this. */
+  /** The object still existed after this tick. */
   readonly lastWritten: Tick;
   /** When a client first saw its deletion or its successor. */
   readonly goneBy: Tick;
@@ -85,7 +85,7 @@ export class Deletions {
     else yield { check: 'lost-write', message, atMs: seenMs };
   }
 
-  /** Each acknowledged delete needs an object of its own. */
+  /** Each acknowledged delete must have deleted a distinct object. */
   *#checkReplies(key: string): Generator<Finding> {
     const creates = this.#evidence.writesTo(key).filter((one) => one.verb === 'create' && !isRefused(one));
     const acknowledged = this.#requests.get(key)!.filter(hasSucceeded);

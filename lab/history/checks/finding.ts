@@ -37,7 +37,7 @@ export function finding(check: CheckName, operation: Operation, text: string): F
   return { check, message: `${request} ${text}`, atMs: startMs };
 }
 
-/** For a request that is known to have been applied. Empty unless its reply said otherwise. */
+/** For a request that is known to have been applied. Returns a finding if its reply was a rejection. */
 export function appliedDespiteRefusal(operation: Operation, evidence: string): Finding[] {
   if (!isRefused(operation)) return [];
   const check = operation.status === 503 ? 'unavailable-applied' : 'refused-applied';

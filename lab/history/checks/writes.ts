@@ -1,4 +1,4 @@
-// Checks that each version comes from one request, at its place in time, and that each write got its own result.
+// Checks that each version comes from exactly one request, in real-time order, and that each write got its own result.
 import { FIELDS, hasSucceeded, isRefused, keyOf, type Operation } from '../history.ts';
 import type { Evidence, SeenVersion } from './evidence.ts';
 import { appliedDespiteRefusal, type Finding, finding } from './finding.ts';
@@ -15,7 +15,7 @@ export function* checkWrites(evidence: Evidence): Generator<Finding> {
   }
 }
 
-/** `versions` name the same writer. */
+/** All `versions` have the same writer. */
 function* checkOrigin(evidence: Evidence, versions: readonly SeenVersion[]): Generator<Finding> {
   const { key, revision, writer, seen, seenMs } = versions[0]!;
   const write = evidence.writes.get(writer);
@@ -46,7 +46,7 @@ function heldPrecondition(evidence: Evidence, write: Operation, revision: number
   return required !== undefined && !isRefused(required) && !evidence.byWriter.has(ifWriter);
 }
 
-/** A field keeps its value until a later write sets it. Fields also reveal writes whose own version nobody saw. */
+/** A field keeps its value until a later write sets it. Fields also reveal writes whose own version no client saw. */
 function* checkFields(evidence: Evidence, versions: readonly SeenVersion[]): Generator<Finding> {
   for (const [index, version] of versions.entries()) {
     const before = versions[index - 1];
@@ -73,7 +73,7 @@ function mayConflict(evidence: Evidence, write: Operation): boolean {
   const log = evidence.ofKey(key);
   const next = log.versions[log.indexAfter(ifRevision)];
   if (next && (evidence.writes.get(next.writer)?.start ?? 0) < end && next.writer !== write.id) return true;
-  // A rival whose version nobody saw.
+  // A competing write whose version no client saw.
   const mayBeHidden = (other: Operation): boolean =>
     !evidence.byWriter.has(other.id) && (other.verb === 'delete' || !hasSucceeded(other));
   return evidence.writesTo(key).some((other) => isRival(other) && mayBeHidden(other));

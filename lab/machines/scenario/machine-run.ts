@@ -34,7 +34,7 @@ export async function runOnMachines(world: MachineWorld, options: RunOptions): P
   return redacted(await runScenario(world, options), [...secrets]);
 }
 
-/** Call it before the run. The result deletes the run's objects, except those that exist now. */
+/** Call it before the run. Returns a function that deletes the run's objects, except those that already exist. */
 export function cleanupOf({ client, objects }: MachineWorld, options: RunOptions): () => Promise<void> {
   const find = ({ kind, metadata: { namespace = 'default', name } }: KubeObject) =>
     objects.get(kind, `${namespace}/${name}`) ?? objects.get(kind, name);

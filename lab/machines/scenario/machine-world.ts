@@ -1,4 +1,4 @@
-// The lab's machines as a world for the scenario engine.
+// Implements the scenario engine's LabWorld on the lab's machines.
 import { KERNEL_LIMITS } from '../../../actors/kernel/limits.ts';
 import { preferred } from '../../../actors/kernel/sharding/shards.ts';
 import { View } from '../../../actors/kernel/store/view.ts';
@@ -189,7 +189,7 @@ export class MachineWorld implements LabWorld, AsyncDisposable {
         container.labels[LABEL.podUid] === pod.metadata.uid && (!name || container.name === name),
     );
     for (const container of candidates) {
-      // Another fault may have removed the container or its node. Then this one has no hit.
+      // Another fault may have removed the container or its node. In that case no hit is counted.
       await observer.runtime.stopContainer(container.id, 0).then(
         () => hit(`${pathOf(pod)}/${container.name}`),
         () => {},

@@ -98,7 +98,7 @@ export class NodeObserver {
     const script = ownFile('lab/machines/scenario/request-probe.mjs');
     const probe = spawn(program, [...words, process.execPath, script], { stdio: ['pipe', 'pipe', 'ignore'] });
     this.#probe = probe;
-    // A dead probe is noticed by the end of its output.
+    // The end of the probe's output signals that it has exited.
     for (const emitter of [probe, probe.stdin]) emitter.on('error', () => {});
     probe.stdin.write('[]\n');
     for await (const line of createInterface({ input: probe.stdout })) {

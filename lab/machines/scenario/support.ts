@@ -1,4 +1,4 @@
-// Refuses the parts of a scenario that the lab's machines cannot run, before anything starts.
+// Rejects the parts of a scenario that the lab's machines cannot run, before anything starts.
 import { TroupeError } from '../../../schemas/errors.ts';
 import { causesText, Findings } from '../../../schemas/findings.ts';
 import { type FaultType, flattenSteps, type Scenario } from '../../scenarios/scenario.ts';
