@@ -1,11 +1,11 @@
-// What a command is: how it declares its arguments, and what it does. A command prints through its session,
-// throws what goes wrong, and knows nothing of the process around it.
+// The interface of a CLI command: its argument declarations and its action. A command prints through its session,
+// throws on failure, and never accesses the process directly.
 
 import type { Command } from 'commander';
 import type { AnyType } from '../schemas/any.ts';
 import type { Session } from './session.ts';
 
-/** Runs with parsed arguments; resolves to the exit code, or to nothing for 0. */
+/** Runs the command with parsed arguments. Resolves to the exit code; undefined means 0. */
 export type Action<Options> = (
   session: Session,
   args: string[],
@@ -20,7 +20,7 @@ export interface CommandDefinition<Options = AnyType> {
   readonly errorExitCode?: (args: readonly string[]) => number;
 }
 
-/** A row of the table of commands. The module is loaded only when the command is used. */
+/** An entry in the command table. The module is loaded only when the command is used. */
 export interface CommandRow {
   readonly name: string;
   /** One line for `troupe --help`. */
@@ -32,7 +32,9 @@ interface RawCommand extends Command {
   readonly rawArgs: readonly string[];
 }
 
-/** A hook for `preAction`: the option `dashed` has the words behind `--`, and is undefined without one. */
+/**
+ * A `preAction` hook that sets the option `dashed` to the arguments after `--`, or to undefined if there is no `--`.
+ */
 export function noteDashed(_parent: Command, command: Command): void {
   const { rawArgs } = rootOf(command);
   const at = rawArgs.indexOf('--');
@@ -43,7 +45,7 @@ function rootOf(command: Command): RawCommand {
   return (command.parent ? rootOf(command.parent) : command) as RawCommand;
 }
 
-/** Collects an option that may be given several times. */
+/** Collects the values of a repeatable option. */
 export function several(value: string, before: string[] | undefined): string[] {
   return [...(before ?? []), value];
 }

@@ -1,4 +1,4 @@
-// How errors are told to the user: in kubectl's words, on stderr, with exit code 1.
+// Formats errors as kubectl does. They are printed on stderr, with exit code 1.
 
 import { UsageError } from '../daemon/usage-error.ts';
 import { isStoreFull } from '../messaging/buckets.ts';
@@ -7,12 +7,12 @@ import { ERRORS, hasCode, TroupeError } from '../schemas/errors.ts';
 
 export { UsageError };
 
-/** Something has been told to the user already; only the exit code is left to set. */
+/** Signals that the error was already printed, and only the exit code remains to be set. */
 export class Told extends Error {
   override readonly name = 'Told';
 }
 
-/** `Error from server (NotFound): pods "x" not found`; `what` is what was being done, as in kubectl. */
+/** Formats `Error from server (NotFound): pods "x" not found`. `what` names the failed operation, as in kubectl. */
 export function serverErrorText(error: TroupeError, what?: string): string {
   if (error.code === 'UNSUPPORTED') return `error: ${prefixed(what, error.message)}`;
   if (error.code === 'UNAVAILABLE' && error.details.cluster) return error.message;
@@ -34,7 +34,7 @@ function prefixed(what: string | undefined, message: string): string {
   return what ? `${what}: ${message}` : message;
 }
 
-/** Everything a command can fail with, in one text. */
+/** Formats any error that a command can throw. */
 export function errorText(error: unknown): string {
   if (error instanceof UsageError) {
     const more = error.command ? `\nSee 'troupe ${error.command} --help' for usage.` : '';
@@ -44,7 +44,7 @@ export function errorText(error: unknown): string {
   return `error: ${error instanceof Error ? error.message : String(error)}`;
 }
 
-/** Said instead of a bare UNAVAILABLE: who was asked, and what to do. */
+/** Explains an UNAVAILABLE error with the cluster's address and a hint. Returns undefined for other errors. */
 export function unreachableText(cluster: string, server: string, error: unknown): string | undefined {
   if (!hasCode(error, 'UNAVAILABLE') || isStoreFull(error)) return undefined;
   return (
@@ -53,7 +53,7 @@ export function unreachableText(cluster: string, server: string, error: unknown)
   );
 }
 
-/** A server's address as it may be shown. */
+/** Removes credentials from a list of server URLs, so that it can be printed. */
 export function withoutSecrets(server: string): string {
   return server
     .split(',')

@@ -1,6 +1,5 @@
-// What a command may touch of the world outside the cluster: its streams, its environment, files by name, the
-// time zone. main.ts hands in the real one; specs hand in one of their own, so that every command runs
-// in-process.
+// A command's access to everything outside the cluster: standard streams, environment, files and time zone. main.ts
+// passes the real implementation. Specs pass their own, so that every command can run in-process.
 import type { Output } from '../daemon/reporting.ts';
 
 export interface TerminalSize {
@@ -8,39 +7,39 @@ export interface TerminalSize {
   readonly rows: number;
 }
 
-/** What is typed, or piped in. */
+/** Standard input: a terminal, a pipe or a file. */
 export interface Input {
-  /** True on a terminal. */
+  /** True if the input is a terminal. */
   readonly isTty: boolean;
-  /** What comes, to its end or until `signal` is aborted. Can be read once. */
+  /** Yields the input until it ends or `signal` is aborted. Can be read only once. */
   read(signal: AbortSignal): AsyncIterable<Uint8Array>;
-  /** Raw: every key goes to the reader, Ctrl-C too. Only on a terminal. */
+  /** Sets raw mode, in which the reader receives every key, including Ctrl-C. Applies only to a terminal. */
   raw(isRaw: boolean): void;
-  /** Undefined when it is no terminal. */
+  /** Returns undefined if there is no terminal. */
   size(): TerminalSize | undefined;
-  /** Calls at every change of size; returns the way to stop. */
+  /** Calls `listener` whenever the terminal is resized. Returns a function that unsubscribes. */
   onResize(listener: () => void): () => void;
 }
 
-/** A file to read manifests from. */
+/** The contents of a manifest file. */
 export interface SourceText {
-  /** As shown in errors; `STDIN` for `-`. */
+  /** The name shown in errors; `STDIN` for `-`. */
   readonly name: string;
   readonly text: string;
 }
 
 export interface Io {
-  /** Commands get both streams with control characters escaped in strings, but not in bytes. */
+  /** On both output streams, control characters are escaped in strings but not in bytes. */
   readonly stdout: Output;
   readonly stderr: Output;
   readonly stdin: Input;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** The texts behind `-f`: a file, `-`, or the YAML and JSON files of a directory. Errors: `BAD_REQUEST`. */
+  /** Reads the argument of `-f`: a file, `-`, or the YAML and JSON files of a directory. Errors: `BAD_REQUEST`. */
   readonly sources: (path: string, recursive: boolean) => Promise<SourceText[]>;
-  /** The file, or the plain files of a directory, in order. Errors: a UsageError. */
+  /** Reads a file, or the regular files of a directory in name order. Errors: a UsageError. */
   readonly files: (path: string) => Promise<{ readonly name: string; readonly bytes: Uint8Array }[]>;
-  /** Aborted on Ctrl-C, and when nobody reads what is printed any more. */
+  /** Aborted on Ctrl-C, and when the reader of the output closes its pipe. */
   readonly signal: AbortSignal;
-  /** Minutes by which local time is ahead of UTC at an instant, in epoch milliseconds. */
+  /** Returns the local time zone's offset from UTC in minutes, at a time given in epoch milliseconds. */
   readonly zoneMinutes: (ms: number) => number;
 }

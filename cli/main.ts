@@ -1,11 +1,11 @@
 #!/usr/bin/env node
-// The `troupe` command: hands this process to run() and leaves with its exit code.
+// The entry point of the `troupe` command: calls run() with the real process and sets the exit code.
 import { VERSION } from '../schemas/version.ts';
 
 const argv = process.argv.slice(2);
 const [command, flag, directory, mode, ...rest] = argv;
 
-// The supervisor runs as long as its cluster, so it does not load the rest of the command.
+// The supervisor lives as long as its cluster, so it avoids loading the rest of the CLI.
 if (command === 'up' && flag === '--directory' && mode === '--supervise' && rest.length === 0) {
   const { superviseInThisProcess } = await import('./up/supervisor-process.ts');
   process.exitCode = await superviseInThisProcess(directory!);

@@ -1,5 +1,5 @@
-// The manifests behind `-f`, and doing something with each: sound ones are carried out, bad ones are told
-// with file and line, and the exit code tells that there were any.
+// Reads the manifests named by `-f` and runs an operation on each. Invalid ones are reported with file and line and
+// make the exit code 1; the others are still processed.
 
 import { hasCode, TroupeError } from '../schemas/errors.ts';
 import { locate, type Manifest, parseManifests } from '../schemas/manifest.ts';
@@ -14,8 +14,8 @@ export interface FileOptions {
 }
 
 /**
- * Runs `perform` for every object of the files, in order. Resolves to the number of those that failed, each
- * told already. A cluster that cannot be reached ends it at once.
+ * Runs `perform` for every object in the files, in order. Reports each failure and resolves to their number. Rejects
+ * immediately if the cluster is unreachable.
  */
 export async function forEachManifest(
   session: Session,
@@ -81,7 +81,7 @@ function unknownKindText(error: TroupeError, { value, file, line }: Manifest): s
   return `error: resource mapping not found for ${subject}: ${error.message}`;
 }
 
-/** Refuses an object of another namespace than the one the user named. */
+/** Rejects an object whose namespace differs from `--namespace`. */
 export function checkNamespace(session: Session, object: KubeObject): void {
   const wanted = session.globals.namespace;
   const given = object.metadata?.namespace;

@@ -1,4 +1,4 @@
-// The nodes that a command line names, one by one or by their labels, and taking them out of and back into service.
+// Selects nodes by name or label from a command line, and cordons and uncordons them.
 import { type Client, kindNamed } from '../messaging/client/index.ts';
 import type { Node } from '../schemas/node.ts';
 import { dryRunOf, marked } from './change/dry-run.ts';
@@ -37,7 +37,7 @@ function nameOf(word: string): string {
   return name;
 }
 
-/** Stores whether the node takes new pods, and says what became of it. */
+/** Cordons or uncordons the node, and prints the result. */
 export async function setSchedulable(
   session: Session,
   client: Client,
@@ -60,7 +60,7 @@ export interface SchedulingOptions extends NodeSelection {
   readonly dryRun?: string | true;
 }
 
-/** `troupe cordon` and `troupe uncordon`. */
+/** Builds `troupe cordon` and `troupe uncordon`. */
 export function schedulingCommand(words: {
   readonly verb: string;
   readonly nodes: string;

@@ -1,4 +1,4 @@
-// What commands that reach into a pod have in common: which container is meant, in kubectl's words.
+// Selects the pod and container for commands such as `exec`, `attach` and `cp`, with kubectl's messages.
 
 import { type Client, containerNamesOf } from '../messaging/client/index.ts';
 import type { Pod } from '../schemas/pod/kind.ts';
@@ -6,7 +6,9 @@ import { isTerminalPhase } from '../schemas/pod/phase.ts';
 import { UsageError } from './errors.ts';
 import type { Session } from './session.ts';
 
-/** A pod that has not ended yet. `doing`: as in `cannot exec into a container in a completed pod`. */
+/**
+ * Gets a pod, and throws if it has completed. `doing` is the verb in `cannot exec into a container in a completed pod`.
+ */
 export async function livingPod(client: Client, path: string, doing: string): Promise<Pod> {
   const pod = (await client.get('pods', path)) as Pod;
   const phase = pod.status?.phase;
@@ -14,7 +16,7 @@ export async function livingPod(client: Client, path: string, doing: string): Pr
   throw new UsageError(`cannot ${doing} a container in a completed pod; current phase is ${phase}`);
 }
 
-/** The container named, or the pod's default one, which is told when there are others. */
+/** Returns the named container or the pod's default one. Prints a notice if it chose the default among several. */
 export function containerOf(session: Session, pod: Pod, asked: string | undefined, isQuiet = false): string {
   const { all, default: chosen } = containerNamesOf(pod);
   const name = asked ?? chosen;

@@ -1,4 +1,4 @@
-// Says what is being waited for, on terminals, once it takes longer than a second; wiped away when the wait
+// Shows on a terminal what a command is waiting for, once the wait exceeds a second. The line is cleared when the wait
 // ends.
 
 import type { Timer } from '../messaging/ports.ts';
@@ -8,7 +8,7 @@ import type { Session } from './session.ts';
 const FIRST_MS = 1_000;
 const EVERY_MS = 1_000;
 
-/** Awaits `work`, showing `what` and the seconds on stderr meanwhile. */
+/** Awaits `work`, and meanwhile shows `what` and the elapsed seconds on stderr. */
 export async function withProgress<T>(session: Session, what: () => string, work: Promise<T>): Promise<T> {
   const { io, clock } = session;
   if (!io.stderr.isTty) return work;

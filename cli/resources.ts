@@ -1,4 +1,4 @@
-// What `KIND[,KIND] [NAME…]` and `KIND/NAME…` on a command line mean, with kubectl's complaints.
+// Parses the `KIND[,KIND] [NAME…]` and `KIND/NAME…` arguments of a command line, with kubectl's error messages.
 
 import { type Client, kindNamed } from '../messaging/client/index.ts';
 import { hasCode } from '../schemas/errors.ts';
@@ -6,19 +6,19 @@ import { BUILT_IN, type Kind, type KindTable } from '../schemas/kinds.ts';
 import { errorText, UsageError } from './errors.ts';
 import type { Session } from './session.ts';
 
-/** Objects of one kind: those named, or all when `names` is empty. */
+/** The named objects of one kind, or all of them if `names` is empty. */
 export interface Selection {
   readonly kind: Kind;
   readonly names: readonly string[];
 }
 
-/** The kinds that are needed to read `words`. The cluster is asked only when one of them is not built in. */
+/** Returns a kind table that can resolve `words`. Queries the cluster only if one of them is not built in. */
 export async function kindsFor(session: Session, words: readonly string[]): Promise<KindTable> {
   const isBuiltIn = words.every((word) => word === '' || BUILT_IN.find(word));
   return isBuiltIn ? BUILT_IN : (await session.client()).kinds.refresh();
 }
 
-/** As `selectionsOf`, with the cluster's custom kinds. */
+/** Like `selectionsOf`, but also resolves the cluster's custom kinds. */
 export async function discoverSelections(
   session: Session,
   args: readonly string[],
@@ -69,7 +69,7 @@ function mixedForms(verb: string): string {
   );
 }
 
-/** `pods,nodes`, or a category such as `all`. */
+/** Resolves a list such as `pods,nodes`, or a category such as `all`. */
 function kindsOf(words: string, table: KindTable): Kind[] {
   const kinds = words.split(',').flatMap((word) => {
     const members = table.preferred.filter(({ categories }) => categories.includes(word));
@@ -87,14 +87,14 @@ export function kindOfWord(word: string, table = BUILT_IN): Kind {
   }
 }
 
-/** The client's spelling of an object: `default/web`, or `n1` for kinds without namespaces. */
+/** Returns an object's path for the client: `default/web`, or `n1` for a cluster-scoped kind. */
 export function pathOf(kind: Kind, namespace: string, name: string): string {
   return kind.namespaced ? `${namespace}/${name}` : name;
 }
 
 /**
- * Those named; else those with the labels, or all, of the namespace. Undefined when none of that was said. Errors: a
- * UsageError for names and labels together.
+ * Returns the paths of the named objects, or else of those in the namespace that the selector or `all` matches. Returns
+ * undefined if none of these is given. Errors: a UsageError for names together with a selector.
  */
 export async function pathsOf(
   session: Session,
@@ -111,7 +111,9 @@ export async function pathsOf(
   return items.map(({ metadata }) => pathOf(kind, metadata.namespace ?? '', metadata.name));
 }
 
-/** One after the other: what one refuses is told, and is none of the others' business. Resolves to the exit code. */
+/**
+ * Runs `work` on each item in turn. A failure is reported and does not stop the other items. Resolves to the exit code.
+ */
 export async function withEach<T>(
   session: Session,
   items: readonly T[],

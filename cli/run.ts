@@ -1,5 +1,5 @@
-// From a command line to an exit code: parses it with commander, runs the command, and tells what went wrong
-// in kubectl's words. The process itself is main.ts's.
+// Turns a command line into an exit code: parses it with commander, runs the command, and prints errors as kubectl
+// does. Only main.ts touches the process.
 
 import { Command, CommanderError, Option } from 'commander';
 import { TroupeError } from '../schemas/errors.ts';
@@ -11,7 +11,7 @@ import { withPrintableOutput } from './print/printable.ts';
 import { type CliWorld, type GlobalOptions, Session } from './session.ts';
 import { COMMANDS } from './table.ts';
 
-/** Runs one command line, without the program's own name; resolves to the exit code. Never throws. */
+/** Runs one command line, given without the program name. Resolves to the exit code and never throws. */
 export async function run(
   argv: readonly string[],
   given: CliWorld,
@@ -36,10 +36,7 @@ export async function run(
   return outcome.code;
 }
 
-/**
- * As with kubectl, an option whose value may be left out takes only one that stands behind `=`: in `--wait pod/web` the
- * pod is none.
- */
+/** As in kubectl, an optional flag value must follow `=`. In `--wait pod/web`, the pod is not the flag's value. */
 function spelledOut(argv: readonly string[], { commands }: Command): string[] {
   const named = argv.find((word) => commands.some((command) => command.name() === word));
   const options = commands.find((command) => command.name() === named)?.options ?? [];
@@ -50,7 +47,7 @@ function spelledOut(argv: readonly string[], { commands }: Command): string[] {
   });
 }
 
-/** commander takes `<address[:port]>` for both: it must have a value. */
+/** commander marks `<address[:port]>` as both optional and required. Such a flag needs a value. */
 function isAlone({ optional, required }: Option): boolean {
   return optional && !required;
 }
@@ -79,7 +76,7 @@ async function programOf(
   for (const { heading, row } of grouped) {
     const command = program.command(row.name).description(row.about).helpGroup(`${heading}:`);
     settle(command, world);
-    // Only the command that is asked for is loaded; the others are known by name.
+    // Only the invoked command is loaded. The others are registered by name.
     if (!argv.includes(row.name)) continue;
     const { command: definition } = await row.load();
     definition.declare(command);
@@ -101,7 +98,7 @@ async function programOf(
   return program.commandsGroup(`${OTHER_GROUP}:`).helpCommand('help [command]', 'Show help for a command');
 }
 
-/** Options that every command takes, before or after its name. */
+/** Declares the options that every command accepts, before or after its name. */
 function addGlobals(program: Command): void {
   program
     .addOption(new Option('--cluster <name>', 'name of the cluster (TROUPE_CLUSTER; default "dev")'))
@@ -121,17 +118,17 @@ function settle(command: Command, { io }: CliWorld): void {
     .helpOption('-h, --help', 'display help')
     .configureOutput({
       writeOut: (text) => io.stdout.write(text),
-      // Errors are told once, by run().
+      // run() prints errors, so commander must not print them too.
       writeErr: () => {},
       outputError: () => {},
     })
     .showSuggestionAfterError(false);
 }
 
-/** Closes the session whatever happens; an absent cluster is told by its name and the cure. */
+/** Runs `work` and always closes the session. Reports an unreachable cluster with its name and a hint. */
 async function guarded(session: Session, work: () => ReturnType<Action<unknown>>): Promise<number> {
   const { signal } = session.io;
-  // Whatever is under way ends when the user wants it to.
+  // Ctrl-C cancels all requests in flight.
   const onAbort = () => void session.close();
   signal.addEventListener('abort', onAbort);
   try {
@@ -148,14 +145,14 @@ async function guarded(session: Session, work: () => ReturnType<Action<unknown>>
   }
 }
 
-/** The exit code of a command that was ended by Ctrl-C, as shells have it. */
+/** The conventional exit code after SIGINT. */
 const INTERRUPTED = 130;
 
 function isAbort(error: unknown): boolean {
   return error instanceof Error && error.name === 'AbortError';
 }
 
-/** commander's complaints in kubectl's words. */
+/** Converts commander's errors to kubectl's messages. */
 function usageOf(error: CommanderError, argv: readonly string[], rows: readonly CommandRow[]): UsageError {
   const named = argv.find((word) => rows.some(({ name }) => name === word));
   const subject = /'([^']*)'/.exec(error.message)?.[1] ?? '';

@@ -1,5 +1,5 @@
-// What every command is given: the streams, the options all commands share, and the way to the cluster. A
-// session opens at most one connection and closes it.
+// The context that every command receives: standard streams, global options and the cluster connection. A session opens
+// at most one connection, and closes it.
 
 import { type Context, type ContextChoice, chooseContext, DEFAULT_CLUSTER } from '../daemon/context.ts';
 import { type Client, DEFAULT_NAMESPACE } from '../messaging/client/index.ts';
@@ -9,7 +9,7 @@ import { UsageError } from './errors.ts';
 import type { Io } from './io.ts';
 import { parseDuration } from './print/time.ts';
 
-/** A way to a cluster that is open. */
+/** An open connection to a cluster. */
 export interface Connection {
   readonly client: Client;
   readonly bus: Bus;
@@ -22,7 +22,7 @@ export interface ConnectOptions {
   readonly onRepeat: () => void;
 }
 
-/** What main.ts and the specs hand in. */
+/** The CLI's dependencies, supplied by main.ts or by a spec. */
 export interface CliWorld {
   readonly io: Io;
   readonly clock: Clock;
@@ -30,7 +30,7 @@ export interface CliWorld {
   readonly connect: (context: Context, options: ConnectOptions) => Promise<Connection>;
 }
 
-/** Options of all commands, as commander gives them. */
+/** The global options, as parsed by commander. */
 export interface GlobalOptions extends ContextChoice {
   readonly namespace?: string;
   readonly requestTimeout?: string;
@@ -59,7 +59,7 @@ export class Session {
     return this.globals.namespace || DEFAULT_NAMESPACE;
   }
 
-  /** As far as it is known: for messages. */
+  /** The cluster's name for messages. Before connecting, it is taken from the flags and the environment. */
   get cluster(): string {
     return this.#context?.cluster ?? this.globals.cluster ?? this.io.env.TROUPE_CLUSTER ?? DEFAULT_CLUSTER;
   }
@@ -68,12 +68,12 @@ export class Session {
     return this.#context?.server;
   }
 
-  /** A line for the user. */
+  /** Prints a line on stdout. */
   print(line: string): void {
     this.io.stdout.write(`${line}\n`);
   }
 
-  /** A line about the work, not of its result. */
+  /** Prints a diagnostic line on stderr. */
   warn(line: string): void {
     this.io.stderr.write(`${line}\n`);
   }
@@ -96,7 +96,7 @@ export class Session {
     return this.#connection;
   }
 
-  /** Ends what is under way and closes the connection; may be called again. */
+  /** Cancels requests in flight and closes the connection. Idempotent. */
   close(): Promise<void> {
     this.#closed ??= (async () => {
       const connection = await this.#connection?.catch(() => undefined);
@@ -105,14 +105,14 @@ export class Session {
     return this.#closed;
   }
 
-  /** Says once, on a terminal, why nothing is to be seen for a while. */
+  /** Prints once, on a terminal, that the command is waiting for the cluster. */
   #tellWaiting(): void {
     if (this.#toldWaiting || !this.io.stderr.isTty) return;
     this.#toldWaiting = true;
     this.warn(`Waiting for the cluster "${this.cluster}" to respond; press Ctrl-C to cancel`);
   }
 
-  /** A clear end for a command that was interrupted. */
+  /** Returns the error for a command that Ctrl-C interrupted. */
   interrupted(): TroupeError {
     return new TroupeError('TIMEOUT', 'interrupted');
   }

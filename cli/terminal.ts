@@ -1,4 +1,4 @@
-// Joins a command in a container to this terminal, or to what is piped in and out, until it ends.
+// Connects a process in a container to this terminal, or to piped input and output, until the process exits.
 
 import type { Output } from '../daemon/reporting.ts';
 import type { RemoteProcess } from '../messaging/client/index.ts';
@@ -9,7 +9,7 @@ export interface JoinOptions {
   readonly tty: boolean;
 }
 
-/** Resolves to the exit code. With a terminal every key goes to the command, and its size follows this one's. */
+/** Resolves to the exit code. With a TTY, every key is sent to the process and terminal resizes are forwarded. */
 export async function joinTerminal(
   io: Io,
   remote: RemoteProcess,

@@ -1,5 +1,5 @@
-// ConfigMaps and Secrets from a command line: literals, files and files of variables become values by key, as kubectl
-// does it. It reads files through the session and stores nothing; what it refuses it names by key, never by value.
+// Generates ConfigMaps and Secrets from literals, files and env files, as kubectl does. It reads files through the
+// session and stores nothing. Error messages name keys and never include values.
 
 import { isUtf8 } from 'node:buffer';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
@@ -128,7 +128,7 @@ async function gather(owner: string, options: ValueOptions, io: Io): Promise<Val
   return values;
 }
 
-/** Lines of `NAME=value`; a name alone takes its value from the environment, if it has one there. */
+/** Parses lines of `NAME=value`. A name without a value is looked up in the environment, and skipped if unset. */
 function addVariables(
   bytes: Uint8Array,
   path: string,
@@ -155,7 +155,7 @@ async function fileAt(io: Io, path: string): Promise<Uint8Array> {
   return file.bytes;
 }
 
-/** The library's own words may quote what it reads, so they are not passed on. */
+/** The crypto library's errors may quote the key, so they are replaced with fixed messages. */
 function checkPair(cert: Uint8Array, key: Uint8Array): void {
   const read = <Value>(what: string, parse: () => Value): Value => {
     try {

@@ -1,5 +1,5 @@
-// The command line's own adapters: the process' streams, files and signals, and the connection over NATS. The
-// only file of the commands that touches the process.
+// The CLI's real adapters: the process's streams, files and signals, and the NATS connection. Commands reach the
+// process only through these.
 
 import { readdir, readFile, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
@@ -21,10 +21,10 @@ import { processInput } from './stdin.ts';
 
 const MANIFEST = /\.(ya?ml|json)$/;
 const CONNECT_TIMEOUT_MS = 5_000;
-/** As much as one object may hold. */
+/** The maximum size of one object. */
 const MOST_VALUE_BYTES = 1_048_576;
 
-/** The world of this process. */
+/** Builds the CLI's dependencies from this process. */
 export function processWorld(version: string): CliWorld {
   const stop = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stop.abort());
@@ -50,7 +50,7 @@ function processIo(stop: AbortController): Io {
   };
 }
 
-/** A reader that has gone away (`| head`) ends the command quietly. */
+/** A closed pipe, as with `| head`, stops the command without an error. */
 function outputOf(stream: NodeJS.WriteStream, stop: AbortController): Output {
   let broken = false;
   stream.on('error', () => {
@@ -76,7 +76,7 @@ function outputOf(stream: NodeJS.WriteStream, stop: AbortController): Output {
   };
 }
 
-/** The file, or the plain files of a directory. Bounded, since they are to become one object. */
+/** Reads a file, or the regular files of a directory. Their size is limited, because they become one object. */
 export async function files(path: string): Promise<{ name: string; bytes: Uint8Array }[]> {
   const fail = (cause: NodeJS.ErrnoException) => {
     const why = cause.code === 'ENOENT' ? 'no such file or directory' : (cause.code ?? cause.message);
@@ -98,7 +98,7 @@ export async function files(path: string): Promise<{ name: string; bytes: Uint8A
   }
 }
 
-/** The texts behind one `-f`. */
+/** Reads the manifest files that one `-f` names. */
 export async function sources(path: string, recursive: boolean): Promise<SourceText[]> {
   if (path === '-') return [sourceOf('STDIN', await standardInput())];
   const found = await stat(path).catch((cause: NodeJS.ErrnoException) => {

@@ -5,7 +5,7 @@ import { readLab } from '../../lab/machines/lab.ts';
 import { firstHost, placesOf } from '../../lab/machines/plan.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
-/** A lab's is that of its first host. Errors: `SETUP`. */
+/** For a lab, returns the kubeconfig of its first host. Errors: `SETUP`. */
 export function adminKubeconfig(directory: string): { path: string; text: string } {
   const lab = readLab(directory);
   const path = placeOf(lab ? placesOf(directory).machine(firstHost(lab).name) : directory).kubeconfig;

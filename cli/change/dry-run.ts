@@ -1,7 +1,7 @@
-// `--dry-run`, with kubectl's complaint, and how results are marked that were not stored.
+// Parses `--dry-run` with kubectl's error message, and marks the output of a dry run.
 import { UsageError } from '../errors.ts';
 
-/** True when the server is to check and store nothing. */
+/** Returns true if the server should validate the change without storing it. */
 export function dryRunOf(given: string | true | undefined): boolean {
   if (given === undefined || given === 'none') return false;
   if (given === 'server' || given === 'client') return true;

@@ -1,5 +1,5 @@
-// What `label` and `annotate` have in common: words on objects that are set, changed and taken away, one object after
-// another, each by a patch that is refused when the object has changed meanwhile.
+// Shared implementation of `label` and `annotate`: sets and removes keys on one object at a time. Each patch carries
+// the resourceVersion, so a concurrent change causes a conflict and a retry.
 
 import { again } from '../../messaging/client/again.ts';
 import type { Client } from '../../messaging/client/index.ts';
@@ -24,9 +24,9 @@ export interface Words {
   readonly what: 'label' | 'annotation';
   readonly field: 'labels' | 'annotations';
   readonly example: string;
-  /** What is printed of an object of which these pairs were set, changed or removed. */
+  /** Returns the result to print for an object, such as "labeled". */
   readonly done: (pairs: Pairs, isChanged: boolean) => string;
-  /** The complaint about values that are there already. */
+  /** Returns the error message for keys that already have a different value. */
   readonly clash: (present: readonly (readonly [string, string])[]) => string;
 }
 

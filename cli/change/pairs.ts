@@ -1,4 +1,4 @@
-// `key=value` and `key-` on a command line: what is set and what is taken away. Pure.
+// Parses the `key=value` (set) and `key-` (remove) arguments of a command line. Pure.
 import { UsageError } from '../errors.ts';
 
 export interface Pairs {
@@ -6,14 +6,14 @@ export interface Pairs {
   readonly remove: readonly string[];
 }
 
-/** Arguments up to the first pair, and the pairs behind it. */
+/** Splits the arguments into object names and the pairs that follow them. */
 export function splitPairs(args: readonly string[]): { objects: string[]; pairs: string[] } {
   const first = args.findIndex((arg) => arg.includes('=') || (arg.endsWith('-') && arg.length > 1));
   const at = first < 0 ? args.length : first;
   return { objects: args.slice(0, at), pairs: args.slice(at) };
 }
 
-/** `what`: label, annotation. */
+/** `noun` is "label" or "annotation", for error messages. */
 export function pairsOf(words: readonly string[], what: string): Pairs {
   const set: Record<string, string> = {};
   const remove: string[] = [];

@@ -1,12 +1,12 @@
-// `key=value:Effect`, `key:Effect-` and `key-` on a command line, and what becomes of a node's taints by them, by
-// kubectl's rules and in its words. Pure.
+// Parses `key=value:Effect`, `key:Effect-` and `key-` arguments and applies them to a node's taints, with kubectl's
+// rules and messages. Pure.
 import { labelValueErrors, qualifiedNameErrors } from '../../schemas/names.ts';
 import type { Taint } from '../../schemas/pod/affinity.ts';
 import { UsageError } from '../errors.ts';
 
 export interface TaintChange {
   readonly add: readonly Taint[];
-  /** Without an effect: the taints of the key with any. */
+  /** An entry without an effect removes all taints with that key. */
   readonly remove: readonly { readonly key: string; readonly effect?: string }[];
 }
 
@@ -52,7 +52,7 @@ function parse(text: string): { key: string; value: string; effect: string | und
   return { key, value, effect };
 }
 
-/** The taints after the change. Throws in kubectl's words when it cannot be made. */
+/** Returns the taints after the change. Throws kubectl's error message if the change cannot be applied. */
 export function changed(
   node: string,
   present: readonly Taint[],
@@ -79,7 +79,7 @@ export function changed(
   return [...add, ...present.filter((taint) => !isRemoved(taint) && !add.some(isSame(taint)))];
 }
 
-/** What is printed of a node after the change. */
+/** Returns the result to print for a node after the change. */
 export function wordOf({ add, remove }: TaintChange): string {
   if (remove.length === 0) return 'tainted';
   return add.length === 0 ? 'untainted' : 'modified';

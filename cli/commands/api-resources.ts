@@ -1,4 +1,4 @@
-// `troupe api-resources`: the kinds of objects there are, and the words for them.
+// `troupe api-resources`: lists the served kinds with their names and short names.
 
 import { hasCode } from '../../schemas/errors.ts';
 import { resourceOf } from '../../schemas/kind.ts';
@@ -41,7 +41,7 @@ export const command: CommandDefinition<ApiResourcesOptions> = {
   },
 };
 
-/** Without a cluster, the built-in kinds. */
+/** Falls back to the built-in kinds if the cluster is unreachable. */
 async function servedKinds(session: Session): Promise<Kind[]> {
   try {
     const { preferred } = await (await session.client()).kinds.refresh();

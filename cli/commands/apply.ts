@@ -1,4 +1,4 @@
-// `troupe apply`: states what is desired, by files.
+// `troupe apply`: creates or updates objects from manifest files.
 import type { Client, FieldValidation, WriteOptions } from '../../messaging/client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -40,7 +40,7 @@ export const command: CommandDefinition<WriteCommandOptions> = {
   run: (session, args, options) => write(session, args, options, 'apply'),
 };
 
-/** The options `apply` and `create` share. */
+/** Declares the options that `apply` and `create` share. */
 export function declareWrite(command: Parameters<CommandDefinition['declare']>[0]) {
   return command
     .argument('[args...]')
@@ -52,7 +52,7 @@ export function declareWrite(command: Parameters<CommandDefinition['declare']>[0
     .option('-o, --output <format>', 'output format: json, yaml or name');
 }
 
-/** Carries out `apply` or `create` for every object of the files. */
+/** Runs `apply` or `create` for every object in the manifest files. */
 export async function write(
   session: Session,
   args: readonly string[],
@@ -90,7 +90,7 @@ export async function write(
   return failed > 0 ? 1 : 0;
 }
 
-/** Creates one object that was put together on the command line. */
+/** Creates one object that was generated from command-line flags. */
 export async function writeOne(
   session: Session,
   given: KubeObject,
@@ -119,12 +119,12 @@ async function really(
   options: WriteOptions,
 ): Promise<{ object: KubeObject; result: string }> {
   if (verb === 'apply') return (await client.apply(given, options))[0]!;
-  // An exported object has a resourceVersion, which the API refuses on create.
+  // An exported object has a resourceVersion, which the API rejects on create.
   const metadata = { ...given.metadata, resourceVersion: undefined };
   return { object: await client.create({ ...given, metadata }, options), result: 'created' };
 }
 
-/** What would happen, found out here: the object is checked, and only whether it exists is asked. */
+/** Client-side dry run: validates the object locally and queries the server only for whether it exists. */
 async function pretend(
   client: Client,
   given: KubeObject,

@@ -1,4 +1,4 @@
-// `troupe attach`: joins the streams of a container that runs already.
+// `troupe attach`: attaches to the standard streams of a running container.
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { containerOf, livingPod } from '../pods.ts';

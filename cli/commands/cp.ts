@@ -1,4 +1,4 @@
-// `troupe cp`: copies files and directories to and from containers, by the `tar` that is in them.
+// `troupe cp`: copies files and directories to and from a container, using the container's `tar`.
 import { lstat, stat } from 'node:fs/promises';
 import path from 'node:path';
 import type { Client, RemoteProcess } from '../../messaging/client/index.ts';
@@ -17,7 +17,7 @@ interface CopyFlags {
   readonly preserve?: boolean;
 }
 
-/** A pod's container, and how to run commands there. */
+/** A path in a container, and a function that runs commands in that container. */
 interface Remote {
   readonly path: string;
   run(command: readonly string[], stdin?: boolean): Promise<RemoteProcess>;
@@ -128,7 +128,7 @@ async function download(session: Session, remote: Remote, target: string): Promi
     });
     await errors;
   } catch (error) {
-    // An archive that ends early is told by the tar that ended.
+    // If the archive is truncated, the exit status of the remote tar explains why.
     if (error instanceof TroupeError && error.code === 'BAD_REQUEST') await tar.close();
     else await check(session, tar);
     throw error;
@@ -142,14 +142,14 @@ function tarIn(place: string): string[] {
   return ['tar', '-C', path.posix.dirname(place)];
 }
 
-/** Passes on what the container's tar complains of. */
+/** Forwards the standard error of the container's tar. */
 async function told(session: Session, tar: RemoteProcess): Promise<void> {
   for await (const bytes of tar.stderr) session.io.stderr.write(bytes);
 }
 
 async function readAll(from: AsyncIterable<Uint8Array>): Promise<void> {
   for await (const _ of from) {
-    // Nothing is expected here.
+    // Discard the output.
   }
 }
 

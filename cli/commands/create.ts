@@ -1,5 +1,5 @@
-// `troupe create`: stores new objects, by files, or ConfigMaps, Secrets, Services, Deployments, Jobs and CronJobs put
-// together on the command line.
+// `troupe create`: creates objects from manifest files, or generates a ConfigMap, Secret, Service, Deployment, Job or
+// CronJob from flags.
 import type { KubeObject } from '../../schemas/object.ts';
 import { type CommandDefinition, noteDashed, several } from '../command.ts';
 import { UsageError } from '../errors.ts';

@@ -1,4 +1,4 @@
-// `troupe credential`: who has joined, until when its credential is good, and taking one back.
+// `troupe credential`: lists the credentials of joined machines with their expiry, and revokes them.
 
 import type { Command } from 'commander';
 import { memberOf } from '../../actors/cluster/joining/member.ts';
@@ -94,7 +94,7 @@ function list(session: Session, directory: string, flags: CredentialFlags): Prom
   });
 }
 
-/** Those that joined, and those that were revoked; whoever joined anew is there once more. */
+/** Lists current and revoked credentials. A machine that joined again after a revocation appears twice. */
 async function rowsOf(bucket: Bucket, now: number): Promise<Row[]> {
   const members = (await listKept(bucket, 'members')).map(memberOf);
   const revoked = (await listKept(bucket, 'revocations'))

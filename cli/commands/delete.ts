@@ -1,4 +1,4 @@
-// `troupe delete`: asks objects to end and, unless told otherwise, waits until they are gone.
+// `troupe delete`: deletes objects and, by default, waits until they are removed.
 import type { Client, DeleteOptions } from '../../messaging/client/index.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
 import type { Kind } from '../../schemas/kinds.ts';
@@ -84,7 +84,7 @@ export const command: CommandDefinition<DeleteCommandOptions> = {
   },
 };
 
-/** kubectl still takes the former words `true` and `false`, too. */
+/** kubectl also accepts the deprecated values `true` and `false`. */
 const CASCADES = {
   background: 'Background',
   foreground: 'Foreground',
@@ -107,7 +107,7 @@ interface Plan {
   readonly namesOnly: boolean;
 }
 
-/** kubectl's rules for how the options go together. */
+/** Validates and combines the options by kubectl's rules. */
 function planOf(args: readonly string[], options: DeleteCommandOptions): Plan {
   if (args.length === 0 && !options.filename) {
     throw new UsageError(
@@ -155,7 +155,7 @@ class Deletion {
   readonly #client: Client;
   readonly #plan: Plan;
   readonly #options: DeleteCommandOptions;
-  /** What has been asked to end and may still be there. */
+  /** Objects whose deletion was requested and that may still exist. */
   readonly #ending: (Target & { readonly uid: string | undefined })[] = [];
 
   constructor(session: Session, client: Client, plan: Plan, options: DeleteCommandOptions) {
@@ -195,7 +195,7 @@ class Deletion {
           await this.#one(target);
         } catch (error) {
           if (!hasCode(error, 'NOT_FOUND', 'CONFLICT', 'FORBIDDEN', 'INVALID', 'UNSUPPORTED')) throw error;
-          // One that vanished after it had been listed is what was asked for.
+          // An object that disappeared after it was listed counts as deleted.
           if (error.code === 'NOT_FOUND' && names.length === 0) continue;
           failed += 1;
           this.#session.warn(serverErrorText(error as TroupeError));

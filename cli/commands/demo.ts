@@ -1,4 +1,4 @@
-// `troupe demo`: one pod on a cluster of its own, from nothing to its page and back to nothing.
+// `troupe demo`: starts a temporary cluster, runs one pod, fetches its web page and removes everything again.
 import type { Command } from 'commander';
 import type { CommandDefinition } from '../command.ts';
 import { demo } from '../demo/demo.ts';

@@ -1,4 +1,4 @@
-// `troupe describe`: one object or several in words, with what happened to them.
+// `troupe describe`: prints a readable description of one or more objects, with their Events.
 import type { Client } from '../../messaging/client/index.ts';
 import { setsOf } from '../../messaging/client/rollout/revisions.ts';
 import { hasCode, type TroupeError } from '../../schemas/errors.ts';
@@ -84,7 +84,7 @@ export const command: CommandDefinition<DescribeOptions> = {
   },
 };
 
-/** A name that is no object's stands for all objects whose names begin with it. */
+/** A name that matches no object exactly is treated as a name prefix. */
 async function find(
   session: Session,
   client: Client,
@@ -186,7 +186,7 @@ async function describeByKind(
   }
 }
 
-/** Events are a courtesy: a description without them is better than none. */
+/** Events are optional: if they cannot be listed, the object is described without them. */
 async function eventsOf(client: Client, { kind, metadata }: KubeObject): Promise<Event[] | undefined> {
   const { name, namespace, uid = '' } = metadata;
   const fieldSelector = `involvedObject.name=${name},involvedObject.kind=${kind}`;
@@ -200,7 +200,7 @@ async function eventsOf(client: Client, { kind, metadata }: KubeObject): Promise
   }
 }
 
-/** So is what a volume holds: its node may be away. */
+/** The volume's usage is optional, because its node may be unreachable. */
 async function usedBy(client: Client, { metadata }: KubeObject): Promise<number | undefined> {
   return client.measure(`${metadata.namespace}/${metadata.name}`).catch(() => undefined);
 }
@@ -211,7 +211,7 @@ async function slicesOf(client: Client, { metadata }: KubeObject): Promise<Endpo
   return (await client.list('endpointslices', { namespace, labelSelector })).items as EndpointSlice[];
 }
 
-/** In its namespace. */
+/** Lists the pods in the object's namespace. */
 async function podsBeside(client: Client, { metadata }: KubeObject): Promise<Pod[]> {
   return (await client.list('pods', { namespace: metadata.namespace })).items as Pod[];
 }

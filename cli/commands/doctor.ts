@@ -1,4 +1,5 @@
-// `troupe doctor`: what is missing or unsafe on this machine and its NATS, one line each, with the cure.
+// `troupe doctor`: checks this machine and its NATS servers for missing or unsafe settings, and prints one line per
+// check with a fix.
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { realProbe } from '../../daemon/checks/probe.ts';

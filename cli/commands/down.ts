@@ -1,4 +1,5 @@
-// `troupe down`: stops a cluster on this machine and erases its data, except persistent volumes unless asked.
+// `troupe down`: stops a cluster on this machine and erases its data. Persistent volumes are kept unless `--volumes` is
+// given.
 import type { Command } from 'commander';
 import { persistentVolumes, realNodePaths } from '../../actors/node/agent/real/real-removal.ts';
 import { DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../../daemon/context.ts';

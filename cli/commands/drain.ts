@@ -1,5 +1,5 @@
-// `troupe drain`: takes a node out of service in good order. It cordons the node, asks its pods to leave, again and
-// again where a disruption budget refuses, and waits until they are gone. With kubectl's rules, flags and words.
+// `troupe drain`: cordons a node, evicts its pods and waits until they are deleted. Evictions that a
+// PodDisruptionBudget refuses are retried. Follows kubectl's rules, flags and messages.
 import type { Client } from '../../messaging/client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Node } from '../../schemas/node.ts';
@@ -96,7 +96,7 @@ async function drain(session: Session, names: string[], options: DrainOptions): 
   throw new Told();
 }
 
-/** Resolves to what kept the node from being drained. */
+/** Evicts the node's pods. Resolves to the errors that prevented the drain. */
 async function emptied(
   session: Session,
   client: Client,

@@ -1,4 +1,4 @@
-// `troupe events`: as `get events` and how often each was seen; of one object or of some types when asked so.
+// `troupe events`: like `get events`, with occurrence counts and filters by object or event type.
 
 import { eventColumns } from '../../schemas/columns/events.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -47,7 +47,7 @@ export const command: CommandDefinition<EventsOptions> = {
   },
 };
 
-/** Events about what belongs to no namespace lie in `default`, wherever the user is. */
+/** Events about cluster-scoped objects are stored in `default`, regardless of the user's namespace. */
 async function aboutOf(
   session: Session,
   text: string | undefined,

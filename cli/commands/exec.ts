@@ -1,4 +1,4 @@
-// `troupe exec`: runs a command in a container of a pod. Its exit code is the command's.
+// `troupe exec`: runs a command in a container of a pod, and exits with that command's exit code.
 import { type CommandDefinition, noteDashed } from '../command.ts';
 import { UsageError } from '../errors.ts';
 import { containerOf, livingPod } from '../pods.ts';
@@ -11,7 +11,7 @@ interface ExecFlags extends WaitFlags {
   readonly tty?: boolean;
   readonly quiet?: boolean;
   readonly container?: string;
-  /** The words behind `--`. */
+  /** The arguments after `--`. */
   readonly dashed?: readonly string[];
 }
 
@@ -62,7 +62,7 @@ export const command: CommandDefinition<ExecFlags> = {
   },
 };
 
-/** A terminal is only given to whoever has one. */
+/** With `--stdin`, a TTY is allocated only if standard input is a terminal. */
 export function wantsTty(
   session: Session,
   flags: { readonly tty?: boolean; readonly stdin?: boolean },

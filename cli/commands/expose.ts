@@ -1,4 +1,4 @@
-// `troupe expose`: a Service for what is there already.
+// `troupe expose`: creates a Service for an existing pod, workload or Service.
 import type { KubeObject } from '../../schemas/object.ts';
 import { type CommandDefinition, several } from '../command.ts';
 import { UsageError } from '../errors.ts';

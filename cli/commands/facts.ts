@@ -1,4 +1,4 @@
-// `troupe facts`: the live account of a cluster, one line for each thing that becomes true.
+// `troupe facts`: streams the cluster's facts, one per line.
 
 import type { Fact } from '../../messaging/client/index.ts';
 import { idOfKey, keyOf } from '../../messaging/identity.ts';
@@ -74,7 +74,7 @@ async function filterOf(session: Session, [filter, ...more]: readonly string[]):
   return keyOf({ plural, namespace: kind.namespaced ? session.namespace : '', name });
 }
 
-/** `12:00:00.250  pod default/web  scheduled  node=n1  #42`: when, who, what, more, revision. */
+/** Formats time, object, fact type, details and revision: `12:00:00.250  pod default/web  scheduled  node=n1  #42`. */
 export function factLine(fact: Fact): string {
   const { uid: _uid, revision, state: _state, ...more } = fact.data ?? {};
   const [, , kind = '', ...words] = fact.type.split('.');

@@ -1,4 +1,4 @@
-// `troupe get`: objects as tables, documents or names; once, or as they change.
+// `troupe get`: lists or watches objects, printed as tables, JSON, YAML or names.
 
 import type { WatchEvent } from '../../messaging/client/index.ts';
 import type { Column } from '../../schemas/columns/column.ts';
@@ -30,7 +30,7 @@ export interface GetOptions {
 }
 
 interface Listing extends GetOptions {
-  /** Others than those of the kind. */
+  /** Overrides the kind's default columns. */
   readonly columns?: (wide: boolean) => Column[];
 }
 
@@ -66,7 +66,7 @@ export const command: CommandDefinition<GetOptions> = {
     }),
 };
 
-/** The options of commands that list. */
+/** Declares the options that listing commands share. */
 export function declareListing(command: Parameters<CommandDefinition['declare']>[0]) {
   return command
     .option('-A, --all-namespaces', 'include all namespaces')

@@ -1,4 +1,4 @@
-// `troupe history`: each retained change of one object, with its cause, state transition and diff.
+// `troupe history`: prints each retained change of one object, with its cause, state transition and diff.
 import type { FieldChange, ObjectChange } from '../../messaging/history.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';

@@ -1,5 +1,5 @@
-// `troupe host`: one process that runs actors, in the foreground. `troupe up` starts one; more may join, on any
-// machine.
+// `troupe host`: runs a host, the process that runs actors, in the foreground. `troupe up` starts one host, and more
+// can join from any machine.
 
 import type { Command } from 'commander';
 import { contextPath, DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';

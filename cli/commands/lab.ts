@@ -1,5 +1,5 @@
-// `troupe lab`: machines on this one, with a cluster on them, to be cut off, killed, paused and slowed
-// down. Nothing of it is kept in a process: each command finds the lab by its directory and its names.
+// `troupe lab`: runs a cluster on isolated machines inside this one, and injects faults: partitions, kills, pauses and
+// latency. No process holds the lab's state; each command finds the lab by its directory and name.
 import { spawn } from 'node:child_process';
 import { stateDirectory } from '../../daemon/context.ts';
 import { cutsOf } from '../../lab/machines/cuts.ts';
@@ -122,12 +122,12 @@ const VERBS: Readonly<Record<string, Verb>> = {
   'serve-nats': async ({ clock, io }, _names, flags) => {
     if (flags.directory === undefined) throw new UsageError('flag needs an argument: --directory', 'lab');
     await serveNats(flags.directory, clock, io.signal);
-    // What watches over it starts both again.
+    // On failure the supervisor restarts both this process and the server.
     return io.signal.aborted ? 0 : 1;
   },
 };
 
-/** What a user may say. */
+/** The subcommands that users can run. The `serve-` ones are internal. */
 const WORDS = Object.keys(VERBS).filter((word) => !word.startsWith('serve-'));
 
 export const command: CommandDefinition<LabFlags> = {
@@ -160,7 +160,7 @@ async function up(session: Session, names: string[], flags: LabFlags): Promise<v
   try {
     await raiseLab(plan, images, tools);
   } catch (error) {
-    // What was never up is of no use to anybody.
+    // Remove a lab that failed to start.
     await removeLab({ ...plan, clock: session.clock });
     throw error;
   }
@@ -185,7 +185,7 @@ async function down(session: Session, _names: string[], flags: LabFlags): Promis
   }
 }
 
-/** Runs a command on a machine, with the streams of this process. */
+/** Runs a command on a lab machine, with the standard streams of this process. */
 async function exec(session: Session, words: string[], flags: LabFlags): Promise<number> {
   const plan = labOf(session, flags);
   needsRoot();
@@ -208,7 +208,7 @@ function directoryOf(plan: LabPlan, { name }: MachinePlan): string {
 
 type Deed = (plan: LabPlan, names: string[], flags: LabFlags, tools: LabTools) => Promise<void>;
 
-/** What is done to machines that are named, and then shown. */
+/** Builds a subcommand that applies an operation to the named machines and then prints the lab's status. */
 function onMachines(word: string, deed: Deed): Verb {
   return async (session, names, flags) => {
     const plan = labOf(session, flags);

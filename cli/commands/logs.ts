@@ -1,4 +1,4 @@
-// `troupe logs`: what containers have written.
+// `troupe logs`: prints container logs.
 import type { Client } from '../../messaging/client/index.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';

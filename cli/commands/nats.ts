@@ -22,7 +22,7 @@ interface NatsFlags {
   readonly syncAlways?: boolean;
 }
 
-/** With three any one may be lost; more would make each write wait for more. */
+/** Three servers tolerate the loss of one. More would make each write wait for more replicas. */
 const SERVERS = 3;
 
 export const command: CommandDefinition<NatsFlags> = {
@@ -57,7 +57,7 @@ export const command: CommandDefinition<NatsFlags> = {
   },
 };
 
-/** Resolves to what to do next, as a shell takes it. */
+/** Resolves to the next steps, as lines of a shell script. */
 type Action = (session: Session, hosts: readonly string[], flags: NatsFlags) => Promise<readonly string[]>;
 
 function actionNamed(name: string): Action {
@@ -144,7 +144,10 @@ const troupe = () => commandName(process.argv, process.cwd());
 const startLine = (installed: string) => `nats-server --config ${installed}/nats-server.conf`;
 const upLine = (keys: string) => `${troupe()} up --detach --nats-keys ${quoted(keys)}`;
 
-/** Takes these files of a server's folder to where it is installed, and does `then` there. */
+/**
+ * Returns a shell command that copies files from a server's directory to its install directory, and then runs `then`
+ * there.
+ */
 function copyLine(folder: string, host: string, to: string, files = ['.'], then?: string): string {
   const own = Object.values(networkInterfaces()).flatMap((all) => all!.map(({ address }) => address));
   const from = quoted(folder);
@@ -183,7 +186,10 @@ function portOf(flag: string, text: string): number {
   throw new UsageError(`invalid --${flag} "${text}": use a number between 1 and 65535`, 'nats');
 }
 
-/** It stands in lines for two shells, and in the configuration. */
+/**
+ * Allows only safe characters, because the path appears in local and remote shell commands and in the server
+ * configuration.
+ */
 function installOf(path: string): string {
   if (/^(\/[\w.@+-]+)+$/.test(path)) return path;
   throw new UsageError(`invalid --install-directory "${path}": use an absolute path without spaces`, 'nats');

@@ -1,5 +1,5 @@
-// `troupe node`: one process that runs the containers of a machine, in the foreground. Containers go on when it
-// ends, unless it is told to drain.
+// `troupe node`: runs the node agent in the foreground. Containers keep running when the agent exits, unless `--drain`
+// is given.
 import type { Command } from 'commander';
 import { contextPath, DEFAULT_CLUSTER, DIRECTORY_HELP, stateDirectory } from '../../daemon/context.ts';
 import { runNode } from '../../daemon/node-process.ts';

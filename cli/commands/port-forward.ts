@@ -1,4 +1,5 @@
-// `troupe port-forward`: local ports that lead into a pod, or one of a Service, until Ctrl-C or the end of the pod.
+// `troupe port-forward`: forwards local ports to a pod, or to a pod of a Service, until Ctrl-C or until the pod
+// terminates.
 
 import type { Client } from '../../messaging/client/index.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -75,7 +76,7 @@ export const command: CommandDefinition<ForwardFlags> = {
   },
 };
 
-/** Listens for one port on every address that can be had. */
+/** Listens on one port at every address that can be bound. */
 async function listen(
   session: Session,
   client: Client,
@@ -88,7 +89,7 @@ async function listen(
   const failures: string[] = [];
   for (const address of addresses) {
     try {
-      // A port that was chosen freely is the same on all addresses.
+      // An ephemeral port is chosen once and reused for all addresses.
       const port = local === 0 ? (listeners[0]?.port ?? 0) : local;
       const listener = await listenAt(address, port, (socket) => {
         session.print(`Handling connection for ${listener.port}`);
@@ -112,7 +113,7 @@ async function listen(
   return listeners;
 }
 
-/** Resolves at Ctrl-C. Errors: when the pod has ended, or cannot be watched any more. */
+/** Resolves on Ctrl-C. Rejects when the pod terminates or its watch fails. */
 async function untilOver(session: Session, client: Client, pod: Pod, signal: AbortSignal): Promise<number> {
   const { name, namespace = 'default', uid } = pod.metadata;
   const criteria = { namespace, fieldSelector: `metadata.name=${name}`, signal };

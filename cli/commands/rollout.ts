@@ -1,4 +1,4 @@
-// `troupe rollout`: how the newest template of a workload comes to its pods, and the ways to hold it up and to go back.
+// `troupe rollout`: shows the status and history of a workload's rollout, and pauses, resumes, restarts or undoes it.
 import { textOf } from '../../actors/workload/deployment/template.ts';
 import { again } from '../../messaging/client/again.ts';
 import type { Client } from '../../messaging/client/index.ts';
@@ -32,13 +32,13 @@ interface RolloutOptions {
 
 interface Asked extends Omit<RolloutOptions, 'output'> {
   readonly output: ObjectFormat | undefined;
-  /** Of the kind that is rolled out. */
+  /** The plural name of the workload's kind. */
   readonly plural: string;
 }
 
 type Step = (session: Session, client: Client, path: string, options: Asked) => Promise<void>;
 
-/** Kinds whose templates are rolled out, and what can be said to those that are not Deployments. */
+/** The kinds that have rollouts, and below them the subcommands that DaemonSets and StatefulSets support. */
 const ROLLED: readonly string[] = ['deployments', 'daemonsets', 'statefulsets'];
 const OF_SETS: readonly string[] = ['status', 'history', 'undo', 'restart'];
 const CAUSE = 'kubernetes.io/change-cause';

@@ -1,4 +1,4 @@
-// `troupe scale`: says how many pods a Deployment, ReplicaSet or StatefulSet is to have.
+// `troupe scale`: sets the replica count of a Deployment, ReplicaSet or StatefulSet.
 
 import { again } from '../../messaging/client/again.ts';
 import type { Kind } from '../../schemas/kinds.ts';

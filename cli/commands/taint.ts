@@ -1,4 +1,4 @@
-// `troupe taint`: sets and removes taints of nodes, which keep pods away or drive them off.
+// `troupe taint`: adds and removes node taints, which prevent scheduling or evict pods.
 
 import { again } from '../../messaging/client/again.ts';
 import type { Node } from '../../schemas/node.ts';

@@ -1,5 +1,5 @@
-// `troupe token`: tokens by which other machines join. Made from any machine of an administrator; the secret is shown
-// once.
+// `troupe token`: manages the tokens with which other machines join the cluster. Works on any machine that has
+// administrator credentials. A token's secret is shown only once.
 
 import type { Command } from 'commander';
 import type { JoinRole, Token } from '../../actors/cluster/joining/token.ts';

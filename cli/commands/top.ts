@@ -1,4 +1,4 @@
-// `troupe top`: what pods and nodes use now, as tables or as metrics.k8s.io lists.
+// `troupe top`: prints the current resource usage of pods and nodes, as tables or as metrics.k8s.io lists.
 import type { Client } from '../../messaging/client/index.ts';
 import type { Node } from '../../schemas/node.ts';
 import type { MetricsList, NodeMetrics, PodMetrics } from '../../schemas/usage.ts';
@@ -84,7 +84,7 @@ function sortOf(text: string | undefined): SortBy | undefined {
   throw new UsageError('--sort-by accepts only cpu or memory');
 }
 
-/** Those asked for, so that the silent ones among them are seen. */
+/** Lists the selected nodes, so that nodes without metrics also get a row. */
 async function nodesOf(
   client: Client,
   name: string | undefined,
@@ -95,7 +95,7 @@ async function nodesOf(
   return new Map(items.map((node) => [node.metadata.name, node as Node]));
 }
 
-/** Either there is nothing, or nothing is known yet. */
+/** Handles an empty metrics list: either no objects match, or their metrics are not available yet. */
 async function nothing(
   session: Session,
   client: Client,

@@ -1,5 +1,5 @@
-// `troupe up`: a cluster on this machine. In the foreground it shows what happens and takes everything down on
-// Ctrl-C but for the data; with --detach it leaves the cluster running.
+// `troupe up`: starts a cluster on this machine. In the foreground it prints the supervisor's log, and Ctrl-C stops the
+// cluster and keeps its data. With --detach it leaves the cluster running.
 
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
@@ -156,7 +156,7 @@ interface Started {
   readonly progress: Progress;
 }
 
-/** Of the servers' own account: with it a lost leader of theirs is replaced at once. */
+/** Credentials for the NATS system account. They let hosts replace a lost JetStream leader immediately. */
 function systemUser(env: Session['io']['env']): Context['system'] {
   const { TROUPE_SYSTEM_USER: user, TROUPE_SYSTEM_PASSWORD: pass = '' } = env;
   return user ? { user, pass } : undefined;
@@ -190,7 +190,7 @@ function runtimeOf(name: string | undefined): Plan['runtime'] {
   throw new UsageError(`unknown runtime "${name}": use containerd or simulated`, 'up');
 }
 
-/** Shows the supervisor's log until Ctrl-C, then takes down all but the data. */
+/** Prints the supervisor's log until Ctrl-C, then stops the cluster and keeps its data. */
 async function foreground(
   session: Session,
   up: Up,

@@ -1,4 +1,4 @@
-// `troupe version`: of this program, and of the hosts that serve the cluster.
+// `troupe version`: prints the version of this client and of the cluster's hosts.
 import { decode } from '../../messaging/envelope.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { CommandDefinition } from '../command.ts';
@@ -34,7 +34,7 @@ export const command: CommandDefinition<VersionOptions> = {
   },
 };
 
-/** Asked of the micro service, as `nats micro info` does. */
+/** Queries the NATS micro service, as `nats micro info` does. */
 async function serverVersionOf(session: Session): Promise<string> {
   const { bus, client } = await session.connection();
   const subject = `$SRV.INFO.troupe-${client.cluster}`;

@@ -1,4 +1,4 @@
-// `troupe why`: what every node says to a pod, and why it is where it is.
+// `troupe why`: explains a pod's placement, with each node's filter result and score.
 import type { NodeVerdict, PlacementReport } from '../../schemas/placement-report.ts';
 import type { CommandDefinition } from '../command.ts';
 import { UsageError } from '../errors.ts';
@@ -41,7 +41,7 @@ export const command: CommandDefinition<WhyOptions> = {
   },
 };
 
-/** A sentence about the pod, what was decided, and a line a node. */
+/** Formats the pod's state, the scheduling decision, and one row per node. */
 export function textOf(report: PlacementReport): string {
   const { metadata, phase, nodeName, nominatedNodeName, message, decided, nodes } = report;
   const name = `${metadata.namespace}/${metadata.name}`;

@@ -1,5 +1,5 @@
-// A local file or directory as a tar archive, written as fast as its reader takes it. Links are packed as links and
-// never followed; what is neither file, directory nor link is left out and told.
+// Streams a local file or directory as a tar archive, with backpressure. Symlinks are archived as links and never
+// followed. Special files, such as sockets and devices, are skipped and reported.
 import { type FileHandle, lstat, open, readdir, readlink } from 'node:fs/promises';
 import path from 'node:path';
 import { pack as newPack, type Pack } from 'tar-stream';
@@ -8,13 +8,13 @@ import { UsageError } from '../errors.ts';
 const PIECE_BYTES = 64 * 1024;
 
 export interface PackOptions {
-  /** Name of the topmost entry in the archive. */
+  /** Name of the top-level entry in the archive. */
   readonly name: string;
   readonly onBytes: (count: number) => void;
   readonly onSkipped: (path: string, why: string) => void;
 }
 
-/** The archive of `source`. Reading it fails with what failed here. */
+/** Returns the archive of `source`. An error during packing is thrown to the archive's reader. */
 export function packTree(source: string, options: PackOptions): AsyncIterable<Uint8Array> {
   const pack = newPack();
   addTree(pack, source, options.name, options).then(
@@ -68,7 +68,7 @@ async function addFile(
   const added = new Promise<void>((resolve, reject) => {
     entry = pack.entry(header, (error) => (error ? reject(error) : resolve()));
   });
-  // The archive says how long the file is before it is read: of one that grows, what it had is taken.
+  // The header fixes the size before the file is read, so a file that grows is truncated to that size.
   for (let at = 0; at < header.size; ) {
     const piece = Buffer.alloc(Math.min(PIECE_BYTES, header.size - at));
     const { bytesRead } = await file.read(piece, 0, piece.length, at);
@@ -83,7 +83,7 @@ async function addFile(
 
 type Sink = ReturnType<Pack['entry']>;
 
-/** Resolves when more can be taken. Rejects when nobody reads the archive any more. */
+/** Resolves when the archive can accept more data. Rejects if the reader has closed the archive. */
 function written(pack: Pack, entry: Sink, piece: Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
     const end = (settle: () => void) => () => {

@@ -1,4 +1,4 @@
-// The two ends of a copy, as `[[namespace/]pod:]path` on the command line. Pure.
+// Parses the source and destination of `troupe cp`, written as `[[namespace/]pod:]path`. Pure.
 import { UsageError } from '../errors.ts';
 
 export interface LocalPlace {
@@ -8,7 +8,7 @@ export interface LocalPlace {
 
 export interface RemotePlace {
   readonly isRemote: true;
-  /** Undefined: that of the command. */
+  /** Undefined means the command's namespace. */
   readonly namespace: string | undefined;
   readonly pod: string;
   readonly path: string;
@@ -16,7 +16,7 @@ export interface RemotePlace {
 
 export type Place = LocalPlace | RemotePlace;
 
-/** A colon makes it remote, unless it stands in a path: `./a:b`, `/a:b`. */
+/** A colon marks a remote path, unless the text starts like a local path: `./a:b`, `/a:b`. */
 export function placeOf(text: string): Place {
   const colon = text.indexOf(':');
   const wrong = () => new UsageError('filespec must match the canonical format: [[namespace/]pod:]file/path');

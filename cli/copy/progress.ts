@@ -1,4 +1,4 @@
-// How much has been copied, on a terminal.
+// Shows the number of bytes copied, if standard error is a terminal.
 import { CLEAR_LINE } from '../print/printable.ts';
 import type { Session } from '../session.ts';
 

@@ -1,15 +1,15 @@
-// Writes a tar archive that comes from a container, and may be hostile, below one local directory. A name that leads
-// out of it is refused; a link out of it is left out and told; nothing is ever written through a link, since links are
-// made when all else is written and links that were there before are refused as directories.
+// Extracts an untrusted tar archive from a container into one local directory. An entry name that escapes the directory
+// is rejected. A symlink that points outside it is skipped and reported. Nothing is written through a symlink: the
+// archive's symlinks are created last, and existing symlinks are rejected as parent directories.
 import { copyFile, lstat, mkdir, open, rm, symlink } from 'node:fs/promises';
 import path from 'node:path';
 import { type Extract, extract as newExtract } from 'tar-stream';
 import { TroupeError } from '../../schemas/errors.ts';
 
 export interface UnpackOptions {
-  /** The entry that is asked for, as the archive calls it. */
+  /** Name of the requested top-level entry in the archive. */
   readonly from: string;
-  /** Where it goes; its parent directory must exist. */
+  /** The local destination. Its parent directory must exist. */
   readonly to: string;
   readonly onBytes: (count: number) => void;
   readonly onSkipped: (name: string, why: string) => void;
@@ -22,7 +22,7 @@ interface Header {
   readonly linkname?: string | null;
 }
 
-/** Resolves to the number of entries that were written. Errors: `BAD_REQUEST` for a name that leads out. */
+/** Resolves to the number of entries written. Errors: `BAD_REQUEST` for a name that escapes the destination. */
 export async function unpackTree(
   archive: AsyncIterable<Uint8Array>,
   options: UnpackOptions,
@@ -72,14 +72,14 @@ function placeIn({ from, to }: UnpackOptions, name: string): string {
   return path.join(to, ...parts.slice(1));
 }
 
-/** Makes what is missing between the target and `at`; what is there must be a directory and no link. */
+/** Creates the missing directories between the destination and `at`. Existing ones must not be symlinks. */
 async function makeDirectory(to: string, at: string): Promise<void> {
   const below = path.relative(to, at).split(path.sep).filter(Boolean);
   let folder = to;
   for (const part of ['', ...below]) {
     folder = path.join(folder, part);
     const found = await lstat(folder).catch(() => undefined);
-    // The target itself was named by the user, who may mean where a link leads.
+    // The user named the destination itself, so it may be a symlink.
     if (found?.isDirectory() || (part === '' && found?.isSymbolicLink())) continue;
     if (found?.isSymbolicLink()) {
       throw new TroupeError('BAD_REQUEST', `${folder} is a symlink: refusing to write through it`);
@@ -125,7 +125,7 @@ async function writeFile(
   }
 }
 
-/** The second name of a file that is in the archive already. */
+/** Extracts a hard link as a copy of a file that was already extracted. */
 async function copyLinked(options: UnpackOptions, at: string, { name, linkname }: Header): Promise<void> {
   const first = placeIn(options, linkname ?? '');
   const found = await lstat(first).catch(() => undefined);
@@ -154,7 +154,7 @@ async function makeLink(
   return 1;
 }
 
-/** Room for a new entry: its parents exist, and what had its name is gone, unless it is a directory. */
+/** Prepares the path of a new entry: creates its parents and removes an existing file. Throws if it is a directory. */
 async function clear({ to }: UnpackOptions, at: string): Promise<void> {
   if (at !== to) await makeDirectory(to, path.dirname(at));
   const found = await lstat(at).catch(() => undefined);

@@ -1,6 +1,6 @@
-// The demo's play on a cluster that is up: applies the manifest, shows the facts as they come, waits until the
-// pod runs with its own address, fetches its page, prints the table and what was said. It starts nothing and
-// takes nothing down.
+// The demo's steps on a running cluster: applies the manifest, prints facts as they arrive, waits until the pod runs
+// and has an IP, fetches its web page, and prints the pod table and the messages about the pod. The caller starts and
+// stops the cluster.
 
 import { connectFrom } from '../../daemon/connect.ts';
 import type { Up } from '../../daemon/start.ts';
@@ -15,9 +15,9 @@ import type { Progress } from '../up/progress.ts';
 import { Conversation, conversationLines } from './conversation.ts';
 import { fetchPage, titleOf } from './page.ts';
 
-/** A first pull from the public registry may take a while. */
+/** The first pull from the public registry can be slow. */
 const RUNNING_WITHIN_MS = 180_000;
-/** Facts still on their way when the pod runs. */
+/** Time allowed for facts that are still in flight once the pod is running. */
 const LAST_WORDS_MS = 150;
 
 export interface PlayOptions {
@@ -103,7 +103,7 @@ async function running(client: Client, { progress, signal }: PlayOptions): Promi
   }
 }
 
-/** One readable line a fact, in the order they come. */
+/** Prints one line per fact, in arrival order. */
 function showFacts(client: Client, { clock, print }: PlayOptions): { stop(): Promise<void> } {
   const begun = clock.monotonic();
   const facts = client.facts('pods.default.nginx-pod');
@@ -122,7 +122,7 @@ function showFacts(client: Client, { clock, print }: PlayOptions): { stop(): Pro
   };
 }
 
-/** `pod default/nginx-pod scheduled (node=n1)` */
+/** Formats a fact as `pod default/nginx-pod scheduled (node=n1)`. */
 export function factWords({ type, subject, data }: Fact): string {
   const [, , kind = '', ...words] = type.split('.');
   const [, namespace, name] = subject.split('.');

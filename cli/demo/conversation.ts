@@ -1,5 +1,5 @@
-// Listens to everything said on a cluster's subjects and tells in short what was said about one pod: who to
-// whom, in order, with times. From real messages only; what is not about the pod is counted.
+// Subscribes to all subjects of a cluster and summarizes the messages about one pod: sender, receiver and time, in
+// order. It shows only real messages, and counts the unrelated ones.
 
 import { decode, HEADER } from '../../messaging/envelope.ts';
 import type { Bus, Clock, Message } from '../../messaging/ports.ts';
@@ -13,7 +13,7 @@ export interface Line {
   readonly words: string;
 }
 
-/** Messages kept; a conversation is short. */
+/** Maximum number of messages kept. */
 const MOST_LINES = 500;
 
 export interface ConversationOptions {
@@ -26,7 +26,7 @@ export interface ConversationOptions {
 
 export class Conversation {
   readonly lines: Line[] = [];
-  /** Messages heard that were about something else, such as heartbeats. */
+  /** Number of messages unrelated to the pod, such as heartbeats. */
   others = 0;
   readonly #options: ConversationOptions;
   readonly #begunMs: number;
@@ -55,14 +55,17 @@ export class Conversation {
 
 type Pod = Pick<ConversationOptions, 'namespace' | 'name'>;
 
-/** The family of a subject and what follows; of what a node says, without the node. A fact it tells comes again. */
+/**
+ * Returns a subject's tokens from the family on, without the `from.<node>` prefix of a node's messages. Skips a node's
+ * facts, because they are published again.
+ */
 function wordsOf(subject: string): string[] {
   const [, , family, , ...rest] = subject.split('.');
   if (family === 'from') return rest[0] === 'fact' ? [] : rest;
   return subject.split('.').slice(2);
 }
 
-/** A message about the pod as a line; undefined when it is about something else. */
+/** Summarizes a message about the pod. Returns undefined for any other message. */
 export function lineOf(message: Message, pod: Pod): Omit<Line, 'atMs'> | undefined {
   const [family, ...rest] = wordsOf(message.subject);
   const path = `pods.${pod.namespace}.${pod.name}`;
@@ -131,7 +134,7 @@ function mailWords(body: Body): string {
   return `it is ${details.join(', ')}`;
 }
 
-/** The conversation as aligned lines; repetitions in a row are counted. */
+/** Formats the messages as aligned lines. Consecutive duplicates are collapsed into a count. */
 export function conversationLines(lines: readonly Line[]): string[] {
   const first = lines[0]?.atMs ?? 0;
   const widest = (pick: (line: Line) => string) => Math.max(0, ...lines.map((line) => pick(line).length));

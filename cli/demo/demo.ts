@@ -20,15 +20,15 @@ import { startMirror } from './images.ts';
 import { type Difference, differences, type MachineState, machineState } from './machine-state.ts';
 import { containerProblem, simulatedDemo } from './simulated.ts';
 
-/** A socket's path has at most 107 bytes, so a long temporary directory is of no use. */
+/** A Unix socket path is limited to 107 bytes, so a longer temporary directory cannot be used. */
 const LONGEST_TMP = 50;
-/** Interfaces and mounts of what has ended vanish a moment later. */
+/** Interfaces and mounts disappear shortly after their processes exit. */
 const SETTLE_MS = 3_000;
 const LOOK_MS = 100;
 
 export interface DemoOptions {
   readonly keep: boolean;
-  /** How the user calls the program, for the lines that say how to go on. */
+  /** The command with which the user invoked Troupe, for the hints on next steps. */
   readonly command: string;
   readonly clock: Clock;
   readonly progress: Progress;
@@ -36,7 +36,7 @@ export interface DemoOptions {
   readonly signal: AbortSignal;
 }
 
-/** Resolves to the exit code. Whatever happens on the way, everything is taken down, unless it is to be kept. */
+/** Resolves to the exit code. Removes the cluster even on failure; `keep` retains it only after a successful run. */
 export async function demo(options: DemoOptions): Promise<number> {
   const { clock, print, keep } = options;
   const begun = clock.monotonic();
@@ -110,7 +110,7 @@ async function end(directory: string, { clock, progress, print }: DemoOptions): 
   print('cleanup is complete');
 }
 
-/** What differs after all that takes a moment has had it. */
+/** Waits for the machine to return to its earlier state. Returns the differences that remain at the timeout. */
 async function untilAsBefore(before: MachineState, directory: string, clock: Clock): Promise<Difference[]> {
   const until = clock.monotonic() + SETTLE_MS;
   for (;;) {
@@ -120,7 +120,7 @@ async function untilAsBefore(before: MachineState, directory: string, clock: Clo
   }
 }
 
-/** What bears our names is our failure; what does not was changed by somebody else meanwhile, and is told. */
+/** A difference with a Troupe name fails the demo. Any other is attributed to another program and only reported. */
 function report(
   left: readonly Difference[],
   directory: string,

@@ -1,6 +1,5 @@
-// Where the demo's images come from: the public registry where it can be reached, else a mirror of it on
-// loopback with images made from Debian's packages. The mirror is a process of its own, so that it can outlive
-// the demo with --keep.
+// Provides the demo's images when the public registry is unreachable: a registry mirror on loopback serves images built
+// from Debian's packages. The mirror is a separate process, so that it can outlive the demo with --keep.
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { untilAborted } from '../../daemon/host-process.ts';
@@ -12,7 +11,7 @@ import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 import type { Progress } from '../up/progress.ts';
 
-/** Building the image of nginx downloads some megabytes once. */
+/** The first build of the nginx image downloads several megabytes. */
 const SERVED_WITHIN_MS = 300_000;
 const LOOK_MS = 30;
 
@@ -43,7 +42,7 @@ export interface MirrorOptions {
   readonly signal: AbortSignal;
 }
 
-/** Starts the mirror process; resolves to what it stands in for. Errors: `SETUP` with its last words. */
+/** Starts the mirror process and resolves to its URLs by registry. Errors: `SETUP`, with the end of its log. */
 export async function startMirror(options: MirrorOptions): Promise<Record<string, string>> {
   const { directory, clock, progress, signal } = options;
   const place = placeOf(directory);

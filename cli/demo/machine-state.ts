@@ -1,18 +1,18 @@
-// What the demo must leave as it found it: mounts, links, rules, routes, control groups, the kernel's switch
-// for forwarding, processes of ours. Taken before and after, and compared. Reads only.
+// Snapshots the machine state that the demo must not change: mounts, links, rules, routes, control groups, `ip_forward`
+// and Troupe's processes. The snapshots from before and after the demo are compared. Read-only.
 import type { Probe } from '../../daemon/checks/check.ts';
 
-/** Names of things, by what they are. */
+/** Resource names, by resource type. */
 export type MachineState = Readonly<Record<string, readonly string[]>>;
 
 export interface Difference {
-  /** `mount`, `link`, … */
+  /** The resource type, such as `mount` or `link`. */
   readonly what: string;
   readonly name: string;
   readonly change: 'left' | 'gone';
 }
 
-/** `directory`: processes that name it on their command lines are counted. */
+/** Includes the processes whose command line contains `directory`. */
 export async function machineState(probe: Probe, directory: string): Promise<MachineState> {
   const [mounts, forwarding, links, routes, rules] = await Promise.all([
     probe.read('/proc/self/mountinfo'),
@@ -33,7 +33,7 @@ export async function machineState(probe: Probe, directory: string): Promise<Mac
   };
 }
 
-/** What is there now and was not, and the other way round. */
+/** Returns the resources that were added or removed. */
 export function differences(before: MachineState, after: MachineState): Difference[] {
   const found: Difference[] = [];
   for (const what of Object.keys(before)) {
@@ -52,7 +52,9 @@ function mountsOf(mountinfo: string): string[] {
   });
 }
 
-/** Rules under the path of their table and chain; counters move by themselves, and empty chains do nothing. */
+/**
+ * Lists rules, each prefixed with its table and chain. Ignores counters, which change by themselves, and empty chains.
+ */
 export function rulesOf(ruleset: string): string[] {
   const path: string[] = [];
   const rules: string[] = [];

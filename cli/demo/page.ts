@@ -1,10 +1,10 @@
-// Fetches a page by plain HTTP, from this machine straight to the pod's address; no proxy is asked.
+// Fetches a web page over plain HTTP, directly from the pod's IP and without a proxy.
 import { get } from 'node:http';
 import type { Clock } from '../../messaging/ports.ts';
 import { TroupeError } from '../../schemas/errors.ts';
 
 const ANSWER_MS = 3_000;
-/** A container runs a moment before its server listens. */
+/** A container is running shortly before its server listens. */
 const LISTENS_MS = 10_000;
 const RETRY_MS = 30;
 const LARGEST_BYTES = 1024 * 1024;
@@ -15,7 +15,7 @@ export interface Page {
   readonly body: string;
 }
 
-/** Errors: `UNAVAILABLE` when nothing answers within some seconds. */
+/** Errors: `UNAVAILABLE` if the server does not respond within ten seconds. */
 export async function fetchPage(url: string, clock: Clock, signal: AbortSignal): Promise<Page> {
   const until = clock.monotonic() + LISTENS_MS;
   for (;;) {
@@ -55,7 +55,7 @@ function once(url: string): Promise<Page> {
   });
 }
 
-/** The page's title, or its first words. */
+/** Returns the page's title, or the start of its body. */
 export function titleOf({ body }: Page): string {
   const title = /<title>([^<]*)<\/title>/i.exec(body)?.[1];
   return (title ?? body).trim().replace(/\s+/g, ' ').slice(0, 80);

@@ -1,8 +1,8 @@
-// Amounts of resources that pods ask for, added up exactly.
+// Sums the resource requests and limits of pods with exact arithmetic.
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { addQuantities, compareQuantities, nanosOf } from '../../schemas/quantity.ts';
 
-/** By the name of the resource, as quantities. */
+/** Quantities by resource name. */
 export type Amounts = Readonly<Record<string, string>>;
 
 export interface Asked {
@@ -10,7 +10,7 @@ export interface Asked {
   readonly limits: Amounts;
 }
 
-/** What a pod asks for: its containers and sidecars together, or more while an init container needs more. */
+/** A pod's effective requests and limits: the sum of its containers and sidecars, or its peak during init if higher. */
 export function podAmounts(pod: Pod): Asked {
   return { requests: amountsOf(pod, 'requests'), limits: amountsOf(pod, 'limits') };
 }
@@ -39,7 +39,7 @@ function amountsOf({ spec }: Pod, which: keyof Asked): Amounts {
   const most = larger(sum, peak);
   const overhead = Object.entries(spec?.overhead ?? {});
   if (which === 'requests') return add(most, spec?.overhead ?? {});
-  // Overhead only counts on top of a limit that there is.
+  // Overhead is added only to limits that are set.
   return add(most, Object.fromEntries(overhead.filter(([resource]) => most[resource] !== undefined)));
 }
 
@@ -60,7 +60,7 @@ function combine(left: Amounts, right: Amounts, both: (one: string, other: strin
   return result;
 }
 
-/** A whole percentage, rounded down; 0 of nothing. */
+/** Returns a percentage, rounded down. Returns 0 if the total is zero or missing. */
 export function percentOf(amount: string, whole: string | undefined): number {
   const all = whole === undefined ? 0n : nanosOf(whole);
   return all === 0n ? 0 : Number((nanosOf(amount) * 100n) / all);

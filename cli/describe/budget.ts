@@ -1,4 +1,4 @@
-// A PodDisruptionBudget as `describe` shows it, as kubectl does.
+// Describes a PodDisruptionBudget in kubectl's layout.
 import type { DisruptionBudget } from '../../schemas/disruption-budget.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';

@@ -1,4 +1,4 @@
-// The part of a pod's description about its containers.
+// The containers section of a pod's description.
 
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { ContainerState, ContainerStatus } from '../../schemas/pod/pod-status.ts';
@@ -29,7 +29,7 @@ export function describeContainers(
   }
 }
 
-/** `space`: before the name, in the description of a template. */
+/** `space` is the extra indentation of the name in a pod template. */
 function describeBasics(
   page: Page,
   container: Container,
@@ -160,7 +160,7 @@ function describeVariable(page: Page, { name, value = '', valueFrom }: EnvVar, p
   }
 }
 
-/** The value of a field a variable is set to, as far as the pod tells. */
+/** Resolves a `fieldRef` path against the pod. Returns an empty string if the pod has no such value. */
 function fieldText(pod: Pod, path: string): string {
   const key = /^metadata\.(labels|annotations)\['(.*)'\]$/.exec(path);
   if (key) return pod.metadata[key[1] as 'labels' | 'annotations']?.[key[2]!] ?? '';

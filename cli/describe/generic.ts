@@ -1,5 +1,4 @@
-// Objects that have no description of their own: metadata first, then every field, as kubectl does for kinds
-// it does not know.
+// Describes kinds without a dedicated layout: metadata first, then every field, as kubectl does for unknown kinds.
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { describeEvents } from './events.ts';
@@ -39,7 +38,7 @@ function fieldsOf(page: Page, level: number, fields: Readonly<Record<string, unk
   }
 }
 
-/** `podCIDR` as `Pod CIDR`. */
+/** Converts a field name such as `podCIDR` to the label `Pod CIDR`. */
 function labelOf(key: string): string {
   const words = key.replace(/([a-z\d])([A-Z])/g, '$1 $2').replace(/([A-Z]+)([A-Z][a-z])/g, '$1 $2');
   return words.charAt(0).toUpperCase() + words.slice(1);

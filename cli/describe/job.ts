@@ -1,4 +1,4 @@
-// Jobs and CronJobs in words, laid out as kubectl does.
+// Describes Jobs and CronJobs in kubectl's layout.
 import { jobDuration, selectorText } from '../../schemas/columns/workloads.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -72,7 +72,7 @@ export function describeCronJob(page: Page, cronJob: CronJob, events: readonly E
   describeEvents(page, events);
 }
 
-/** Characters after which a list of indexes is cut off at the next comma. */
+/** A list of indexes is truncated at the first comma after this many characters. */
 const MOST_SHOWN = 50;
 
 function few(indexes = ''): string {

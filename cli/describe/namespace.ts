@@ -1,4 +1,4 @@
-// A Namespace as `describe` shows it, with its ResourceQuotas and LimitRanges, and each of those by itself.
+// Describes a Namespace with its ResourceQuotas and LimitRanges, and also a single quota or range.
 import type { LimitRange } from '../../schemas/limit-range.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ResourceQuota } from '../../schemas/resource-quota.ts';

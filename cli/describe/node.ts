@@ -1,4 +1,4 @@
-// A node in words, laid out as kubectl does: what it is, what it has, and what its pods have been promised.
+// Describes a node in kubectl's layout: its metadata, capacity, and the resources allocated to its pods.
 
 import { ageOf } from '../../schemas/columns/age.ts';
 import { nodeRoles } from '../../schemas/columns/core.ts';
@@ -110,7 +110,7 @@ function describePods(page: Page, pods: readonly Pod[], allocatable: Readonly<Re
   }
 }
 
-/** Resources beside the usual ones, such as huge pages and devices. */
+/** Returns the extended resources, such as huge pages and devices. */
 function extendedOf(allocatable: Readonly<Record<string, string>>): string[] {
   const usual = ['cpu', 'memory', 'ephemeral-storage', 'pods', 'storage'];
   return Object.keys(allocatable)

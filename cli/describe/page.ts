@@ -1,4 +1,4 @@
-// A description under way: indented lines with tabs between their columns, aligned when all is said.
+// Builds the output of `describe`: indented lines with tab-separated columns, which are aligned at the end.
 
 import { printable } from '../print/printable.ts';
 import { alignTabs, DESCRIBE_TABS } from '../print/tabs.ts';
@@ -17,22 +17,22 @@ export class Page {
     this.setting = setting;
   }
 
-  /** A line, indented by two spaces a level; cells are separated by tabs. */
+  /** Adds a line, indented by two spaces per level. Cells are separated by tabs. */
   line(level: number, text: string): void {
     this.#lines.push('  '.repeat(level) + printable(text));
   }
 
-  /** `Name:   value`. */
+  /** Adds a `Name:   value` line. */
   field(level: number, name: string, value: unknown): void {
     this.line(level, `${name}:\t${value}`);
   }
 
-  /** A moment as kubectl describes it. */
+  /** Formats a timestamp as `kubectl describe` does. */
   time(time: string | undefined): string {
     return longTime(time, this.setting.zoneMinutes);
   }
 
-  /** Labels or what looks like them: one a line below each other, `<none>` for none. */
+  /** Adds a map such as labels, one pair per line, or `<none>` if it is empty. */
   map(name: string, map: Readonly<Record<string, string>> | undefined, between = '='): void {
     const pairs = Object.entries(map ?? {}).sort(([left], [right]) => (left < right ? -1 : 1));
     this.list(
@@ -47,7 +47,7 @@ export class Page {
     for (const value of more) this.line(0, `\t${value}`);
   }
 
-  /** Annotations: long or many-lined values stand below their key. */
+  /** Adds annotations. Long or multi-line values are printed below their key. */
   annotations(map: Readonly<Record<string, string>> | undefined): void {
     const shown = Object.entries(map ?? {})
       .filter(([key]) => key !== 'kubectl.kubernetes.io/last-applied-configuration')
@@ -70,7 +70,7 @@ export class Page {
   }
 }
 
-/** kubectl's bound on annotations in one line. */
+/** kubectl's maximum length of an annotation on one line. */
 const MAX_ANNOTATION = 140;
 
 function shorten(text: string): string {

@@ -1,4 +1,4 @@
-// A pod in words, laid out as kubectl does.
+// Describes a pod in kubectl's layout.
 
 import { ageOf } from '../../schemas/columns/age.ts';
 import { findCondition } from '../../schemas/conditions.ts';
@@ -82,7 +82,7 @@ function describeConditions(page: Page, { spec, status = {} }: Pod): void {
   for (const { type, status: value } of conditions) page.line(1, `${type} \t${value} `);
 }
 
-/** `key=value:effect op=Exists for 30s`. */
+/** Formats a toleration as `key=value:effect op=Exists for 30s`. */
 export function tolerationText({
   key = '',
   value = '',

@@ -1,4 +1,4 @@
-// A Service as `describe` shows it, and its Endpoints and EndpointSlices, as kubectl does.
+// Describes Services, Endpoints and EndpointSlices in kubectl's layout.
 
 import { selectorOf, sliceText } from '../../schemas/columns/services.ts';
 import type { Event } from '../../schemas/event.ts';
@@ -12,7 +12,7 @@ import type { Page } from './page.ts';
 
 const UNSET = '<unset>';
 
-/** `slices`: where it leads. */
+/** `slices` are the Service's EndpointSlices. */
 export function describeService(
   page: Page,
   object: KubeObject,

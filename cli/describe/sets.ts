@@ -1,4 +1,4 @@
-// DaemonSets and StatefulSets in words, laid out as kubectl does.
+// Describes DaemonSets and StatefulSets in kubectl's layout.
 import { nodeSelectorText, selectorText } from '../../schemas/columns/workloads.ts';
 import type { Event } from '../../schemas/event.ts';
 import type { KubeObject } from '../../schemas/object.ts';

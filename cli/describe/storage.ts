@@ -1,4 +1,4 @@
-// PersistentVolumes, their claims and StorageClasses as `describe` shows them, as kubectl does.
+// Describes PersistentVolumes, PersistentVolumeClaims and StorageClasses in kubectl's layout.
 import { claimsOf } from '../../actors/volume/uses.ts';
 import { ageOf } from '../../schemas/columns/age.ts';
 import { claimOf } from '../../schemas/columns/volumes.ts';
@@ -40,9 +40,9 @@ export function describePersistentVolume(page: Page, object: KubeObject, events:
 }
 
 interface ClaimSurroundings {
-  /** Those of its namespace. */
+  /** The pods in the claim's namespace. */
   readonly pods: readonly KubeObject[];
-  /** What its volume holds; undefined when nobody can say. */
+  /** Bytes used on the claim's volume, or undefined if unknown. */
   readonly usedBytes: number | undefined;
   readonly events: Events;
 }
@@ -109,7 +109,7 @@ export function describeClass(page: Page, object: KubeObject, events: Events): v
   describeEvents(page, events);
 }
 
-/** Rounded up to whole kibibytes, or mebibytes from one on. */
+/** Rounds up to whole KiB, or to whole MiB from 1 MiB on. */
 function sizeText(sizeBytes: number): string {
   const unit = sizeBytes < 2 ** 20 ? 2 ** 10 : 2 ** 20;
   return formatBytes(Math.ceil(sizeBytes / unit) * unit);

@@ -1,4 +1,4 @@
-// ConfigMaps and Secrets in words: the values of the one, and of the other only how many bytes each has.
+// Describes ConfigMaps, with their values, and Secrets, with only the size of each value.
 import { bytesOfBase64 } from '../../schemas/base64.ts';
 import type { ConfigMap } from '../../schemas/config-map.ts';
 import type { Event } from '../../schemas/event.ts';

@@ -1,11 +1,11 @@
-// The part of a pod's description about its volumes.
+// The volumes section of a pod's description.
 import type { Pod } from '../../schemas/pod/kind.ts';
 import type { Page } from './page.ts';
 
 type Volume = NonNullable<NonNullable<Pod['spec']>['volumes']>[number];
 type Rows = readonly (readonly [string, unknown])[];
 
-/** `space`: before the title, in the description of a template. */
+/** `space` is the extra indentation of the heading in a pod template. */
 export function describeVolumes(page: Page, volumes: readonly Volume[], space = ''): void {
   page.line(0, `${space}${volumes.length === 0 ? 'Volumes:\t<none>' : 'Volumes:'}`);
   for (const volume of volumes) {
@@ -16,7 +16,7 @@ export function describeVolumes(page: Page, volumes: readonly Volume[], space = 
   }
 }
 
-/** What a source is, line by line; undefined for one that has no description. */
+/** Returns the rows that describe a volume's source, or undefined for an unknown source type. */
 export function rowsOf(volume: Volume): Rows | undefined {
   const { hostPath, emptyDir, secret, configMap, persistentVolumeClaim, downwardAPI, projected, nfs, csi } =
     volume;

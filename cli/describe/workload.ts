@@ -1,4 +1,4 @@
-// Deployments and ReplicaSets in words, laid out as kubectl does.
+// Describes Deployments and ReplicaSets in kubectl's layout.
 
 import { textOf } from '../../actors/workload/deployment/template.ts';
 import { selectorText } from '../../schemas/columns/workloads.ts';
@@ -81,7 +81,7 @@ export function describeReplicaSet(
   describeEvents(page, events);
 }
 
-/** How many of its pods are in which phase. */
+/** Counts the workload's pods by phase. */
 export function describePhases(
   page: Page,
   { metadata }: Pick<KubeObject, 'metadata'>,

@@ -1,4 +1,4 @@
-// All checks together, and how they are shown.
+// Runs all checks of `troupe doctor` and formats their results.
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
 import type { Check, Probe } from '../../daemon/checks/check.ts';
@@ -28,7 +28,7 @@ export function isFit(checks: readonly Check[]): boolean {
   return checks.every(({ verdict }) => verdict !== 'missing');
 }
 
-/** One line a check. */
+/** Formats one line per check. */
 export function checkLines(checks: readonly Check[]): string {
   const lines = checks.map(({ name, verdict, found, cure }) => {
     return `${WORDS[verdict]}\t${name}\t${found}${cure ? ` - fix: ${cure}` : ''}`;

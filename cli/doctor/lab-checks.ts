@@ -1,5 +1,5 @@
-// Looks for labs on this machine by the names of their switches. One in which nothing runs was left behind,
-// since its registry runs for as long as the lab is up.
+// Finds labs on this machine by the network namespaces of their switches. A switch without processes is a leftover,
+// because a lab's registry runs there for as long as the lab is up.
 
 import { type Check, ok, type Probe, warning } from '../../daemon/checks/check.ts';
 import { labOfSwitch, namespaceOf, SWITCH } from '../../lab/machines/plan.ts';

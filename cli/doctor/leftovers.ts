@@ -1,6 +1,5 @@
-// Looks for what former runs left behind: processes without their supervisor, containers, mounts, bridges,
-// tables and control groups. Each finding names the directory it belongs to, since `troupe down` takes it away
-// by that.
+// Finds leftovers of earlier runs: processes without a supervisor, containers, mounts, bridges, nftables tables and
+// control groups. Each finding names its state directory, which `troupe down` needs in order to remove it.
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { policyTable } from '../../actors/node/drivers/firewall/table.ts';
@@ -13,21 +12,21 @@ import { labChecks } from './lab-checks.ts';
 
 const OURS = /^troupe[0-9a-f]{9}$/;
 
-/** What of ours is on the machine now, by the names it bears. */
+/** Troupe's resources on this machine, recognized by their names. */
 export interface Traces {
-  /** Directories that command lines and mounts of ours name. */
+  /** State directories that appear in Troupe's command lines and mounts. */
   readonly directories: readonly string[];
   readonly bridges: readonly string[];
-  /** Bridges that something is plugged into. */
+  /** Bridges that have attached interfaces. */
   readonly inUse: readonly string[];
-  /** Each bears the name of its node's bridge, some with a word behind it. */
+  /** Each table is named after its node's bridge, some with a suffix. */
   readonly tables: readonly string[];
   readonly cgroups: readonly string[];
 }
 
 export async function leftoverChecks(probe: Probe, roots: readonly string[]): Promise<Check[]> {
   const traces = await tracesOf(probe);
-  // Who runs a private nats-server or containerd by other means than `up` has no plan, and is nobody's leftover.
+  // A private nats-server or containerd that `up` did not start has no plan, and is not a leftover.
   const named = traces.directories.filter((directory) => planIn(directory) !== undefined);
   const known = new Set([...named, ...(await plannedDirectories(probe, roots))]);
   const checks: Check[] = [];
@@ -36,7 +35,7 @@ export async function leftoverChecks(probe: Probe, roots: readonly string[]): Pr
     const plan = planIn(directory);
     const bridge = plan?.bridge ?? bridgeName(join(directory, 'node', 'cni'));
     explained.add(bridge);
-    // A lab is told as a whole, and taken down as one.
+    // A lab is reported and removed as a whole.
     if (isLab(dirname(directory))) continue;
     const check = directoryCheck(directory, bridge, plan, traces);
     if (check) checks.push(check);
@@ -66,7 +65,7 @@ function directoryCheck(
   return warning('leftovers', what, `troupe down --directory ${directory}`);
 }
 
-/** Bears our name, but the directory it came from is gone. What pods are plugged into is somebody's. */
+/** Reports resources with a Troupe name whose state directory no longer exists. Skips bridges that pods still use. */
 function strangers({ bridges, tables, cgroups, inUse }: Traces, explained: ReadonlySet<string>): Check[] {
   const lost = (names: readonly string[]) =>
     names.filter((name) => !explained.has(bridgeIn(name)) && !inUse.includes(bridgeIn(name)));
@@ -111,7 +110,7 @@ export async function tracesOf(probe: Probe): Promise<Traces> {
   };
 }
 
-/** From the command lines of our processes, of private nats-servers, of containerds and of shims. */
+/** Finds state directories in the command lines of Troupe, private nats-servers, containerd and its shims. */
 async function processDirectories(probe: Probe): Promise<string[]> {
   const found: string[] = [];
   for (const name of await probe.list('/proc')) {
@@ -123,7 +122,7 @@ async function processDirectories(probe: Probe): Promise<string[]> {
   return found;
 }
 
-/** The cluster's directory behind a command line; exported for its spec. */
+/** Returns the state directory that a command line refers to. Exported for its spec. */
 export function directoryOf(words: readonly string[]): string | undefined {
   const [program = ''] = words;
   if (/(^|\/)node$/.test(program) && /\/cli\/main\.js$/.test(words[1] ?? '') && words[3] === '--directory') {
@@ -143,7 +142,7 @@ async function mountDirectories(probe: Probe): Promise<string[]> {
   return [...mounts.matchAll(/ (\/\S+)\/node\/(?:containerd|agent)\//g)].map(([, directory]) => directory!);
 }
 
-/** Directories in the usual places that hold a plan. */
+/** Finds the directories directly below `roots` that contain a plan. */
 async function plannedDirectories(probe: Probe, roots: readonly string[]): Promise<string[]> {
   const found: string[] = [];
   for (const root of roots) {

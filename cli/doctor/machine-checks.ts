@@ -1,10 +1,10 @@
-// Checks of the machine itself: Node, rights, packages, the kernel, control groups, disk.
+// Checks the machine itself: Node.js version, privileges, packages, kernel features, control groups and disk space.
 import { readFileSync } from 'node:fs';
 import { type Check, missing, ok, type Probe, warning } from '../../daemon/checks/check.ts';
 import { ownFile } from '../../messaging/system/index.ts';
 
 const OLDEST_NODE = [20, 11] as const;
-/** Numbers of the capabilities containers cannot be made without. */
+/** Bit numbers of the capabilities that are required to create containers. */
 const CAPABILITIES: Readonly<Record<string, number>> = {
   CAP_CHOWN: 0,
   CAP_DAC_OVERRIDE: 1,
@@ -22,7 +22,7 @@ const ENOUGH_BYTES = 2 * GIB;
 export interface MachineInput {
   readonly nodeVersion: string;
   readonly uid: number | undefined;
-  /** Where the state of clusters is kept. */
+  /** The state directory. */
   readonly directory: string;
 }
 
@@ -65,7 +65,7 @@ interface PackageRow {
   readonly provides: readonly string[];
 }
 
-/** The table the setup installs from. */
+/** Reads the list of packages that the setup script installs. */
 function packageTable(): PackageRow[] {
   return (JSON.parse(readFileSync(ownFile('setup/debian.json'), 'utf8')) as { packages: PackageRow[] })
     .packages;
@@ -110,7 +110,7 @@ async function cgroupCheck(probe: Probe): Promise<Check> {
       'version 1 without the memory controller: limits are not enforced',
       'boot with cgroup_enable=memory',
     );
-  // crun refuses the hybrid layout; a private containerd therefore gets a mount namespace without the second tree.
+  // crun rejects the hybrid layout, so a private containerd runs in a mount namespace without the version 2 tree.
   const layout = hybrid ? 'version 1 with an idle version 2 tree, hidden from crun' : 'version 1';
   return ok('cgroups', layout);
 }
@@ -136,7 +136,7 @@ async function kernelChecks(probe: Probe): Promise<Check[]> {
   return checks;
 }
 
-/** Where it is not, nftables leads Services. */
+/** Without IPVS, nftables proxies Services. */
 async function ipvsCheck(probe: Probe): Promise<Check> {
   const isThere = (await probe.read('/proc/net/ip_vs')) !== undefined;
   const isModule = isThere || (await probe.run('modprobe', ['-n', '-q', 'ip_vs'])).exitCode === 0;

@@ -1,5 +1,5 @@
-// Checks of NATS: the program on this machine, and the server the context file names: reachable, and what it
-// promises.
+// Checks NATS: the nats-server binary on this machine, and the reachability and durability of the server in the context
+// file.
 
 import { type Check, missing, ok, type Probe, warning } from '../../daemon/checks/check.ts';
 import { durabilityCure } from '../../daemon/checks/durability-cure.ts';
@@ -24,7 +24,7 @@ const UNTOLD =
 
 export interface NatsInput {
   readonly cluster: string;
-  /** Where `up` keeps the cluster, and the context file. */
+  /** The state directory in which `up` stores the cluster and its context file. */
   readonly directory: string;
   readonly contextFile?: string;
   /** The servers that flags or the environment select, in place of the context file. */
@@ -93,7 +93,7 @@ async function serverChecks(contextFile: string, input: NatsInput): Promise<Chec
   }
 }
 
-/** What the server keeps is not for everybody to know: a node's credential may not ask. */
+/** Checks the store. Reading its settings needs permissions that a node's credential lacks. */
 async function storeChecks(world: World, cluster: string): Promise<Check[]> {
   try {
     const durability = await world.store.durability(Object.values(bucketsOf(cluster)));
@@ -113,7 +113,7 @@ async function storeChecks(world: World, cluster: string): Promise<Check[]> {
   }
 }
 
-/** Every server and every bucket, what it comes to, and what is to be warned of. */
+/** Reports each server and bucket, the resulting durability, and its warnings. */
 function durabilityChecks(durability: Durability): Check[] {
   return [
     ...durability.servers.map((server) => ok('nats', serverLine(server))),
@@ -127,7 +127,9 @@ function durabilityChecks(durability: Durability): Check[] {
 
 const PLACES = { file: 'on disk', memory: 'in memory' };
 
-/** Watches that were never closed: their consumers ask for nothing any more, at two looks. */
+/**
+ * Finds consumers of watches that were never closed: those without a pending pull request in two consecutive checks.
+ */
 async function consumerCheck({ bus, clock }: World, cluster: string): Promise<Check> {
   const subject = `$JS.API.CONSUMER.LIST.KV_${bucketsOf(cluster).objects}`;
   const idle = async () => {

@@ -1,10 +1,10 @@
-// Whether this process can listen: on a port of loopback, and on a socket in the cluster's directory by its
-// length.
+// Checks that this process can listen on a loopback port, and that the state directory's path is short enough for Unix
+// sockets.
 import { createServer } from 'node:net';
 import { type Check, missing, ok } from '../../daemon/checks/check.ts';
 import { placeOf } from '../../daemon/place.ts';
 
-/** With the byte that ends it. */
+/** Includes the terminating NUL byte. */
 const LONGEST_SOCKET = 108;
 
 export async function socketCheck(directory: string): Promise<Check> {

@@ -1,5 +1,5 @@
-// Pods on their way off a node: each is asked to leave, asked again while its disruption budget refuses, and waited for
-// until it is gone. All pods at the same time, within one bound.
+// Evicts the pods of a node concurrently, under one shared timeout. Each eviction is retried while a
+// PodDisruptionBudget refuses it, and is complete once the pod is deleted.
 import type { Client } from '../../messaging/client/index.ts';
 import { hasCode } from '../../schemas/errors.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -11,9 +11,9 @@ export interface DepartureOptions {
   readonly client: Client;
   readonly dryRun: boolean;
   readonly graceSeconds: number | undefined;
-  /** 0: no bound. */
+  /** 0 means no timeout. */
   readonly timeoutMs: number;
-  /** False: pods are deleted, and no budget is asked. */
+  /** If false, pods are deleted directly, which bypasses PodDisruptionBudgets. */
   readonly byEviction: boolean;
 }
 
@@ -29,7 +29,7 @@ export class Departure {
     this.endsAt = timeoutMs > 0 ? session.clock.monotonic() + timeoutMs : Number.POSITIVE_INFINITY;
   }
 
-  /** Resolves to what went wrong, in words, when all are gone or the time is over. */
+  /** Resolves to the error messages once all pods are deleted or the timeout expires. */
   async of(pods: readonly Pod[]): Promise<string[]> {
     const ending = new AbortController();
     const { session, timeoutMs } = this.options;
@@ -48,7 +48,7 @@ export class Departure {
     }
   }
 
-  /** Resolves to false when the time was over before the pod was gone. */
+  /** Resolves to false if the timeout expires before the pod is deleted. */
   private async one(pod: Pod, signal: AbortSignal): Promise<boolean> {
     const { session, dryRun, byEviction } = this.options;
     const { name, namespace } = pod.metadata;
@@ -73,7 +73,7 @@ export class Departure {
     return true;
   }
 
-  /** False: there is no such pod any more. */
+  /** Resolves to false if the pod no longer exists. */
   private async ask({ metadata }: Pod): Promise<boolean> {
     const { client, dryRun, graceSeconds: gracePeriodSeconds, byEviction } = this.options;
     const path = `${metadata.namespace}/${metadata.name}`;
@@ -86,7 +86,7 @@ export class Departure {
       else if (!dryRun) await client.delete('pods', path, options);
       return true;
     } catch (error) {
-      // Another pod of that name is not this one.
+      // A conflict means that the name now belongs to a different pod.
       if (hasCode(error, 'NOT_FOUND', 'CONFLICT')) return false;
       throw error;
     }
@@ -106,7 +106,7 @@ export class Departure {
   }
 }
 
-/** As Go writes it: `1m30s`. */
+/** Formats a duration as Go does: `1m30s`. */
 function durationOf(ms: number): string {
   const seconds = ms / 1_000;
   const [hours, minutes] = [Math.floor(seconds / 3_600), Math.floor((seconds % 3_600) / 60)];

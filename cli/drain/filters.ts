@@ -1,4 +1,4 @@
-// Which pods of a node a drain takes away, which it leaves, and which are in its way: kubectl's rules and words. Pure.
+// Decides which pods a drain evicts, which it skips, and which block it, with kubectl's rules and messages. Pure.
 
 import { controllerOf } from '../../schemas/owner.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -27,7 +27,7 @@ export interface Sorted {
 const LEAVES: Verdict = { leaves: true };
 const MIRROR = 'kubernetes.io/config.mirror';
 
-/** Asked in this order; the last one asked has the say, and one that keeps a pod is the last. */
+/** Applied in order. The first filter that keeps a pod decides; otherwise the last filter does. */
 const FILTERS: readonly ((pod: Pod, options: FilterOptions) => Verdict)[] = [
   ({ metadata }) => ({ leaves: metadata.annotations?.[MIRROR] === undefined }),
   (pod, { ignoreDaemonsets }) => {

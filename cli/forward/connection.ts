@@ -1,8 +1,8 @@
-// Joins a local connection to one into a pod: each way closed by itself, neither read faster than the other takes.
+// Pipes a local socket to a connection into a pod, with backpressure and half-close in both directions.
 import type { Socket } from 'node:net';
 import type { RemoteConnection } from '../../messaging/client/index.ts';
 
-/** Resolves when both have ended. Rejects with why the pod's side ended badly. */
+/** Resolves when both directions have closed. Rejects if the pod's side fails. */
 export async function forwardConnection(
   socket: Socket,
   open: () => Promise<RemoteConnection>,
@@ -34,7 +34,7 @@ async function pumpUp(socket: Socket, remote: RemoteConnection): Promise<void> {
   if (!socket.destroyed) await remote.end();
 }
 
-/** Resolves when the socket takes more, or nothing any more. */
+/** Resolves when the socket has drained or closed. */
 function written(socket: Socket, bytes: Uint8Array): Promise<void> {
   return new Promise((resolve) => {
     if (socket.destroyed || socket.write(bytes)) return resolve();

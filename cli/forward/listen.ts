@@ -1,14 +1,14 @@
-// A listening port of this machine. Connections keep what is not read yet in their socket, not in memory.
+// Listens on a local port. Connections start paused, so unread data stays in the socket and not in memory.
 import { createServer, isIP, type Socket } from 'node:net';
 
 export interface PortListener {
   readonly port: number;
-  /** As in `127.0.0.1:8080` or `[::1]:8080`. */
+  /** The address for display, such as `127.0.0.1:8080` or `[::1]:8080`. */
   readonly shown: string;
   close(): Promise<void>;
 }
 
-/** Rejects with an Error in the words of a listener's failure. */
+/** Rejects with kubectl's message for a failed listener. */
 export function listenAt(
   address: string,
   port: number,
@@ -20,7 +20,7 @@ export function listenAt(
   const server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, (socket) => {
     open.add(socket);
     socket.on('close', () => open.delete(socket));
-    // Told by whoever forwards it.
+    // The code that forwards the connection reports its errors.
     socket.on('error', () => {});
     onConnection(socket);
   });

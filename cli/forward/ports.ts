@@ -1,14 +1,14 @@
-// Which local port leads to which port of the pod, and on which addresses; from the command line. Pure.
+// Parses the port mappings and listen addresses of `troupe port-forward`. Pure.
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { UsageError } from '../errors.ts';
 
 export interface PortPair {
-  /** 0: whichever is free. */
+  /** 0 means any free port. */
   readonly local: number;
   readonly remote: number;
 }
 
-/** Reads `8080:80`, `80`, `:80`, `0:80`, and names of the pod's ports instead of the second. */
+/** Parses `8080:80`, `80`, `:80` and `0:80`. The remote port can also be the name of a container port. */
 export function portPairs(specs: readonly string[], pod: Pod): PortPair[] {
   return specs.map((spec) => {
     const [first = '', second, ...more] = spec.split(':');
@@ -38,7 +38,7 @@ function remoteOf(text: string, pod: Pod): number {
   throw new UsageError(`Pod '${pod.metadata.name}' does not have a named port '${text}'`);
 }
 
-/** `localhost` stands for the loopback addresses of both families. */
+/** Expands `localhost` to the IPv4 and IPv6 loopback addresses. */
 export function addressesOf(given: readonly string[]): string[] {
   const words = given.flatMap((text) => text.split(',')).map((word) => word.trim());
   return [...new Set(words.flatMap((word) => (word === 'localhost' ? ['127.0.0.1', '::1'] : [word])))];

@@ -1,12 +1,13 @@
-// Ports of a Service on the command line as ports of the pod that was chosen for it, as `kubectl port-forward` reads
-// them. Pure.
+// Translates Service ports on the command line to ports of the selected pod, as `kubectl port-forward` does. Pure.
 import type { Pod } from '../../schemas/pod/kind.ts';
 import { isHeadless } from '../../schemas/service/defaults.ts';
 import type { Service } from '../../schemas/service/kind.ts';
 import type { ServicePort } from '../../schemas/service/spec.ts';
 import { UsageError } from '../errors.ts';
 
-/** `8080:http`, `:80`, `80` → the same with the pod's port: `8080:8000`. What is no port is left as it is. */
+/**
+ * Replaces the Service port with the pod's port: `8080:http` becomes `8080:8000`. A malformed spec is left unchanged.
+ */
 export function podPorts(specs: readonly string[], service: Service, pod: Pod): string[] {
   return specs.map((spec) => {
     const [first = '', second, ...more] = spec.split(':');

@@ -1,4 +1,4 @@
-// `--api-listen`: where the Kubernetes API is served to more than this machine.
+// `--api-listen`: the address on which the Kubernetes API is exposed to other machines.
 import type { Command } from 'commander';
 import { listenOf } from '../../daemon/listen.ts';
 import type { Plan } from '../../daemon/place.ts';
@@ -14,7 +14,7 @@ export function declareApi(on: Command): Command {
   );
 }
 
-/** Undefined when it is not given. */
+/** Returns undefined if the flag is not set. */
 export function apiListenOf({ apiListen }: ApiFlags, command: string): Plan['apiListen'] {
   return apiListen === undefined ? undefined : listenOf(apiListen, 'api-listen', command);
 }

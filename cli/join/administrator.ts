@@ -1,4 +1,4 @@
-// A command's way to the cluster as its administrator: by the context file, with bus and store.
+// Connects a command to the cluster with the administrator's context file, for direct access to the bus and the store.
 
 import { type ConnectedWorld, connectFrom } from '../../daemon/connect.ts';
 import { placeOf } from '../../daemon/place.ts';
@@ -7,7 +7,9 @@ import type { Session } from '../session.ts';
 
 const WITHIN_MS = 5_000;
 
-/** `directory`: where the context file is unless one is named. Errors: those of connecting, and of `work`. */
+/**
+ * Uses the context file in `directory`, unless `--context-file` is set. Errors: connection errors, and those of `work`.
+ */
 export async function asAdministrator(
   { io, clock, globals }: Session,
   directory: string,

@@ -1,4 +1,4 @@
-// `troupe node join` and `troupe host join`: what they take, and what they say.
+// The flags and output of `troupe node join` and `troupe host join`.
 import type { Command } from 'commander';
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { DEFAULT_CLUSTER, stateDirectory } from '../../daemon/context.ts';

@@ -1,6 +1,6 @@
-// Joining as a process in the foreground does it, as one that systemd or a lab's machine starts at each boot: by its
-// token the first time, and with the credential from then on. Waits for the cluster, since machines start in any
-// order.
+// Joins the cluster from a foreground process, such as one that systemd or a lab machine starts at every boot. It uses
+// the token on the first start and the saved credential afterwards. It retries until the cluster is reachable, because
+// machines boot in any order.
 
 import type { JoinRole } from '../../actors/cluster/joining/token.ts';
 import { hasJoined, joinCluster } from '../../daemon/join/join.ts';
@@ -25,7 +25,7 @@ export interface ForegroundOptions {
   readonly trace: Trace;
 }
 
-/** Without a token nothing happens. Errors: those of joining, but for a cluster that is not there yet. */
+/** Does nothing without a token. Errors: those of joining, except that an unreachable cluster is retried. */
 export async function joinFirst(options: ForegroundOptions): Promise<void> {
   const { flags, role, name, directory, contextFile, io, clock, trace } = options;
   if (!isGiven(flags, io)) return;

@@ -1,5 +1,5 @@
-// Where a token comes from: a flag, a file, standard input or the environment. Command lines can be read by everybody
-// on the machine, so the flag is the worst of these.
+// Reads a join token from a flag, a file, standard input or the environment. The flag is the least safe source, because
+// every user of the machine can read command lines.
 
 import { type JoinToken, readTokenText } from '../../daemon/join/token-text.ts';
 import { TroupeError } from '../../schemas/errors.ts';
@@ -11,12 +11,12 @@ export interface TokenFlags {
   readonly tokenFile?: string;
 }
 
-/** Whether one was given at all. */
+/** Returns true if any source provides a token. */
 export function isGiven({ token, tokenFile }: TokenFlags, { env }: Io): boolean {
   return token !== undefined || tokenFile !== undefined || Boolean(env.TROUPE_TOKEN);
 }
 
-/** Errors: a UsageError when there is none, `BAD_REQUEST` when it is none. */
+/** Errors: a UsageError if there is no token, `BAD_REQUEST` if it is malformed. */
 export async function givenToken(
   { token, tokenFile }: TokenFlags,
   io: Io,

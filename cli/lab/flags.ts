@@ -1,4 +1,4 @@
-// The words and options of `troupe lab`, checked against the lab they are meant for. Reads only.
+// Parses the arguments and flags of `troupe lab`, and validates them against the target lab. Read-only.
 import { resolve } from 'node:path';
 import { stateDirectory } from '../../daemon/context.ts';
 import { findServer } from '../../daemon/nats-server/index.ts';
@@ -46,7 +46,7 @@ export interface LabFlags extends LivenessFlags, ServiceFlags {
   readonly output?: string;
 }
 
-/** What there may be several of. */
+/** The flags that set a count in the lab's topology. */
 type Counted = 'nodes' | 'hosts' | 'nats' | 'segments';
 
 const MOST_SEGMENTS = 8;
@@ -69,7 +69,7 @@ export function placeOfLab({ io }: Session, flags: LabFlags): LabPlace {
   return { name, directory: resolve(flags.directory ?? stateDirectory(name, io.env)) };
 }
 
-/** The lab that a command is for. Errors: a UsageError when there is none. */
+/** Reads the plan of the lab that the command targets. Errors: `SETUP` if there is no such lab. */
 export function labOf(session: Session, flags: LabFlags): LabPlan {
   const { name, directory } = placeOfLab(session, flags);
   const plan = readLab(directory);
@@ -77,7 +77,7 @@ export function labOf(session: Session, flags: LabFlags): LabPlan {
   throw new TroupeError('SETUP', `there is no lab "${name}" in ${directory} - is it up? (troupe lab up)`);
 }
 
-/** Errors: a UsageError; `SETUP` when NATS_SERVER names no program. */
+/** Parses the requested topology. Errors: a UsageError; `SETUP` if NATS_SERVER is not an executable. */
 export function wishesOf(session: Session, flags: LabFlags): Omit<LabWishes, 'taken' | 'box'> {
   const { name, directory } = placeOfLab(session, flags);
   return {
@@ -95,7 +95,7 @@ export function wishesOf(session: Session, flags: LabFlags): Omit<LabWishes, 'ta
   };
 }
 
-/** What is asked for by name must be what a lab that is up has. Errors: `SETUP`. */
+/** Checks that the counts set by flags match the running lab. Errors: `SETUP`. */
 export function needsSame(plan: LabPlan, wishes: Pick<LabWishes, Counted>, flags: LabFlags): void {
   const parts = plan.machines.flatMap((machine) => machine.parts);
   const count = (part: Part) => parts.filter((one) => one === part).length;
@@ -113,7 +113,7 @@ export function needsSame(plan: LabPlan, wishes: Pick<LabWishes, Counted>, flags
   }
 }
 
-/** `--cpu 500m --memory 2Gi` */
+/** Parses each node's capacity: `--cpu 500m --memory 2Gi`. */
 function claimsOf({ cpu, memory }: LabFlags): Partial<Amounts> {
   const claims: { cpuMillis?: number; memoryBytes?: number } = {};
   if (cpu !== undefined) claims.cpuMillis = amountOf('cpu', cpu, cpuMillis);
@@ -128,9 +128,9 @@ function amountOf(flag: string, text: string, read: (text: string) => number): n
   throw new UsageError(`invalid argument "${text}" for "--${flag}" flag: ${why}`, 'lab');
 }
 
-/** Passed on to each host, which reads them as `troupe host` does. */
+/** Returns the flags that are passed on to each `troupe host`. */
 function hostWordsOf(flags: LabFlags): string[] {
-  // What is wrong is said here rather than in a machine's log.
+  // Validate here, so that an error reaches the user instead of a machine's log.
   livenessOf(flags, 'lab');
   servicesOf(flags, 'lab');
   loadBalancerPoolOf(flags, 'lab');
@@ -141,7 +141,7 @@ function hostWordsOf(flags: LabFlags): string[] {
   return words;
 }
 
-/** `--process agent,host --process nats`: undefined when none is named, which means the whole machine. */
+/** Parses `--process agent,host --process nats`. Undefined means the whole machine. */
 export function processesOf({ process }: LabFlags): ProcessName[] | undefined {
   return process
     ?.flatMap((text) => text.split(','))
@@ -152,7 +152,7 @@ export function processesOf({ process }: LabFlags): ProcessName[] | undefined {
     });
 }
 
-/** Every machine that is named must run all of these. */
+/** Checks that every machine runs all of the named processes. */
 export function runThere(machines: readonly MachinePlan[], names: readonly ProcessName[]): void {
   for (const machine of machines) {
     const lacks = names.find((name) => !processNames(machine).includes(name));
@@ -160,7 +160,7 @@ export function runThere(machines: readonly MachinePlan[], names: readonly Proce
   }
 }
 
-/** `10m`, or behind: `-10m`. */
+/** Parses a clock offset: `10m` is ahead and `-10m` is behind. */
 export function offsetOf({ offset }: LabFlags): number {
   if (offset === undefined) throw new UsageError('lab clock needs --offset', 'lab');
   const [, sign, text] = /^([+-]?)(.*)$/.exec(offset)!;
@@ -169,7 +169,7 @@ export function offsetOf({ offset }: LabFlags): number {
   throw new UsageError(`invalid argument "${offset}" for "--offset" flag: must be a duration`, 'lab');
 }
 
-/** Machines by their names, in the order given. */
+/** Looks up machines by name, in the order given. */
 export function machinesOf(plan: LabPlan, names: readonly string[]): MachinePlan[] {
   return names.map((name) => {
     const machine = plan.machines.find((one) => one.name === name);
@@ -179,13 +179,13 @@ export function machinesOf(plan: LabPlan, names: readonly string[]): MachinePlan
   });
 }
 
-/** At least one is needed. */
+/** Like `machinesOf`, but requires at least one name. */
 export function someMachines(plan: LabPlan, names: readonly string[], word: string): MachinePlan[] {
   if (names.length === 0) throw new UsageError(`lab ${word} needs at least one machine`, 'lab');
   return machinesOf(plan, names);
 }
 
-/** `--from n2,n3 --from n4` */
+/** Parses `--from n2,n3 --from n4`. */
 export function othersOf(flags: LabFlags): string[] {
   return (flags.from ?? []).flatMap((text) => text.split(',')).filter((name) => name !== '');
 }
@@ -198,7 +198,7 @@ export function oneWayOf({ oneWay }: LabFlags): 'in' | 'out' | undefined {
   );
 }
 
-/** `--delay 50 --loss 2`; at least one of them. */
+/** Parses `--delay 50 --loss 2`. At least one of the two is required. */
 export function slownessOf({ delay, loss }: LabFlags): Slowness {
   if (delay === undefined && loss === undefined)
     throw new UsageError('lab slow needs --delay or --loss', 'lab');

@@ -1,4 +1,4 @@
-// How a lab is shown: a row a machine. Pure.
+// Formats a lab's status as a table with one row per machine. Pure.
 
 import { ALL } from '../../lab/machines/cuts.ts';
 import type { MachineState } from '../../lab/machines/lab.ts';
@@ -16,7 +16,7 @@ export function labTable(machines: readonly MachineState[]): string {
 
 type Faulty = Pick<MachineState, 'name' | 'cuts' | 'slow' | 'paused' | 'clockOffsetMs' | 'isDiskFull'>;
 
-/** `cut from all`, `nothing comes from n2, agent is paused, clock +10m`; `<none>` when it is well. */
+/** Lists a machine's faults, such as `cut from all` or `agent is paused, clock +10m`, or returns `<none>`. */
 export function faultWords(machine: Faulty): string {
   const words = [...linkWords(machine), ...ownWords(machine)];
   return words.length === 0 ? '<none>' : words.join(', ');

@@ -1,4 +1,4 @@
-// The options of `troupe logs` as the library takes them, with kubectl's complaints.
+// Converts the flags of `troupe logs` to the client's log options, with kubectl's error messages.
 import { parseTimestamp } from '../../schemas/time.ts';
 import { UsageError } from '../errors.ts';
 import { parseDuration } from '../print/time.ts';
@@ -20,7 +20,7 @@ export interface LogsFlags extends WaitFlags {
   readonly ignoreErrors?: boolean;
 }
 
-/** Of each pod that a selector finds, unless told otherwise. */
+/** The default of `--tail` when pods are chosen by a selector. */
 const SELECTOR_TAIL = 10;
 
 export interface LogsAsked {
@@ -68,7 +68,7 @@ function tailOf({ tail, selector }: LogsFlags): number | undefined {
   return lines < 0 ? undefined : lines;
 }
 
-/** A whole number that is not less than `least`. */
+/** Parses an integer that is at least `min`. */
 export function whole(flag: string, text: string, least: number): number {
   const value = Number(text);
   if (Number.isInteger(value) && value >= least) return value;

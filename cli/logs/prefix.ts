@@ -1,5 +1,5 @@
-// Puts the source in front of each line: `[pod/web/main] text`. Gives out whole lines only, so that lines of several
-// sources do not mix.
+// Prefixes each log line with its source: `[pod/web/main] text`. Emits only complete lines, so that lines from several
+// sources do not interleave.
 const NEWLINE = 10;
 
 export class Prefix {
@@ -17,7 +17,7 @@ export class Prefix {
     return this.#lines(all.subarray(0, end));
   }
 
-  /** What is left without an end of its line. */
+  /** Returns the remaining partial line, terminated with a newline. */
   end(): Buffer {
     const rest = this.#rest;
     this.#rest = Buffer.alloc(0);

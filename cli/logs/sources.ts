@@ -1,5 +1,5 @@
-// Whose logs `troupe logs` is to print: one container of a pod, all of them, those of one of a Service's or
-// Deployment's pods, or of every pod that a selector finds; with kubectl's complaints about what cannot be.
+// Selects the containers whose logs `troupe logs` prints: one or all containers of a named pod, of one pod of a Service
+// or workload, or of every pod that a selector matches. Uses kubectl's error messages.
 import type { Client } from '../../messaging/client/index.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { Pod } from '../../schemas/pod/kind.ts';
@@ -20,9 +20,9 @@ const EXPECTED =
   'POD or TYPE/NAME is a required argument for the logs command';
 
 export interface Wanted {
-  /** Absent with a selector. */
+  /** Undefined if a selector is used. */
   readonly name?: string;
-  /** Absent: the name is that of a pod; else of one of these, which selects pods. */
+  /** The kind of the named object if it selects pods. Undefined if the name is a pod's. */
   readonly plural?: string;
   readonly container?: string;
 }
@@ -50,7 +50,7 @@ export function wantedOf(args: readonly string[], flags: LogsFlags): Wanted {
   throw new UsageError(`cannot get the logs from ${plural}: only pods have logs`);
 }
 
-/** The pods asked for, in order of their names. */
+/** Resolves the target to pods, sorted by name. */
 export async function podsOf(
   session: Session,
   client: Client,
@@ -86,7 +86,7 @@ export function sourcesOf(session: Session, pods: readonly Pod[], wanted: Wanted
   });
 }
 
-/** Init containers first, as they run. */
+/** Lists container names in the order in which they run, init containers first. */
 function inOrder({ spec }: Pod): string[] {
   return [
     ...(spec?.initContainers ?? []),

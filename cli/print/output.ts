@@ -1,4 +1,4 @@
-// `-o`: objects as yaml, json or names instead of a table.
+// `-o`: prints objects as YAML, JSON or names instead of a table.
 import { type Kind, kindOf } from '../../schemas/kinds.ts';
 import { toYaml } from '../../schemas/manifest.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -7,7 +7,7 @@ import { UsageError } from '../errors.ts';
 export const OUTPUTS = ['json', 'yaml', 'name', 'wide'] as const;
 export type OutputFormat = (typeof OUTPUTS)[number];
 
-/** The format asked for. Errors: a UsageError with what is allowed. */
+/** Parses the output format. Errors: a UsageError that lists the allowed formats. */
 export function outputOf<Format extends OutputFormat = OutputFormat>(
   text: string | undefined,
   allowed: readonly Format[] = OUTPUTS as readonly unknown[] as readonly Format[],
@@ -20,7 +20,7 @@ export function outputOf<Format extends OutputFormat = OutputFormat>(
   throw new UsageError(`${problem}, allowed formats are: ${formats}`);
 }
 
-/** `pod`, `deployment.apps`: what one object of a kind is called. */
+/** Returns a kind's singular name with its group, such as `pod` or `deployment.apps`. */
 export function typeName({ apiVersion, singular }: Pick<Kind, 'apiVersion' | 'singular'>): string {
   return apiVersion.includes('/') ? `${singular}.${apiVersion.slice(0, apiVersion.indexOf('/'))}` : singular;
 }
@@ -33,15 +33,15 @@ export function typedName({ apiVersion, kind, metadata }: KubeObject): string {
 
 export type ObjectFormat = Exclude<OutputFormat, 'wide'>;
 
-/** What is said of an object that was changed: a line with `done`, or what `-o` asks for. */
+/** Formats the result for a changed object: a line that ends in `done`, or the format that `-o` selects. */
 export function changeText(object: KubeObject, done: string, output: ObjectFormat | undefined): string {
   if (output === 'name') return `${typedName(object)}\n`;
   if (output === undefined) return `${typedName(object)} ${done}\n`;
-  // There may be several, and each is a document.
+  // Several objects may be printed, each as a separate YAML document.
   return `${output === 'yaml' ? '---\n' : ''}${documentText(object, output)}`;
 }
 
-/** One document: the object, or a List when several were asked for. */
+/** Formats an object or a List as one JSON or YAML document. */
 export function documentText(given: unknown, format: 'json' | 'yaml', showManagedFields = false): string {
   const value = showManagedFields ? given : withoutManagedFields(given as KubeObject);
   return format === 'json' ? `${JSON.stringify(value, null, 4)}\n` : toYaml(value);

@@ -2,7 +2,7 @@
 import type { Output } from '../../daemon/reporting.ts';
 import type { Io } from '../io.ts';
 
-/** For progress lines. As bytes, it passes {@link withPrintableOutput}. */
+/** Clears a progress line. It is bytes, so that {@link withPrintableOutput} does not escape it. */
 export const CLEAR_LINE: Uint8Array = Buffer.from('\r\x1b[K');
 
 /**

@@ -1,5 +1,4 @@
-// Tables as `get` prints them. A table remembers the widths of its columns, so that rows printed later, while
-// watching, stand below those before.
+// Formats tables for `get`. A table remembers its column widths, so that rows printed later by a watch stay aligned.
 
 import type { Column } from '../../schemas/columns/column.ts';
 import type { KubeObject } from '../../schemas/object.ts';
@@ -11,7 +10,7 @@ export interface TableOptions {
   readonly withNamespace?: boolean;
   readonly showLabels?: boolean;
   readonly noHeaders?: boolean;
-  /** Put before each name: `pod/`. */
+  /** A prefix for each name, such as `pod/`. */
   readonly prefix?: string;
 }
 
@@ -25,7 +24,7 @@ export class Table {
     this.#headed = options.noHeaders === true;
   }
 
-  /** The lines of these objects, and the header the first time. */
+  /** Formats the rows of these objects. The first call includes the header. */
   rows(objects: readonly KubeObject[], nowMs: number): string {
     const lines = objects.map((object) => this.#cells(object, nowMs));
     if (!this.#headed) lines.unshift(this.#headers());
@@ -72,7 +71,7 @@ export function labelsText(labels: Readonly<Record<string, string>> | undefined,
   return pairs.length > 0 ? pairs.join(between) : '<none>';
 }
 
-/** A line break or an escape sequence in somebody's text must not break the table or the terminal. */
+/** Escapes line breaks and control characters, so that user-supplied text cannot break the table or the terminal. */
 export function oneLine(text: string): string {
   return printable(text).replace(/[\n\t]/g, (character) => (character === '\n' ? '\\n' : ' '));
 }

@@ -1,20 +1,19 @@
-// Text in columns, by the rules of Go's text/tabwriter, which kubectl prints with: a tab ends a cell, and
-// neighbouring lines that have a cell in a column share that column's width. What stands after the last tab
-// of a line is in no column.
+// Aligns text in columns by the rules of Go's text/tabwriter, which kubectl uses. A tab ends a cell, and adjacent lines
+// with a cell in the same column share that column's width. Text after a line's last tab is not part of any column.
 
 export interface TabOptions {
-  /** Least width of a column, padding included. */
+  /** Minimum width of a column, including padding. */
   readonly least: number;
   /** Spaces between the longest text of a column and the next column. */
   readonly padding: number;
 }
 
-/** kubectl's tables. */
+/** The settings of kubectl's tables. */
 export const TABLE_TABS: TabOptions = { least: 6, padding: 3 };
-/** kubectl's descriptions. */
+/** The settings of `kubectl describe`. */
 export const DESCRIBE_TABS: TabOptions = { least: 0, padding: 2 };
 
-/** Aligns a text. */
+/** Replaces tabs with the spaces that align the columns. */
 export function alignTabs(text: string, options: TabOptions): string {
   const lines = text.split('\n').map((line) => line.split('\t'));
   const widths = lines.map((cells) => new Array<number>(Math.max(0, cells.length - 1)).fill(0));
@@ -25,7 +24,7 @@ export function alignTabs(text: string, options: TabOptions): string {
 }
 
 /**
- * Sets the widths of `column` for each run of lines that have a cell there, and of the columns within that
+ * Sets the width of `column` for each run of lines that have a cell there, then recurses into the next column of that
  * run.
  */
 function measure(
@@ -50,7 +49,7 @@ function measure(
   }
 }
 
-/** Code points, as tabwriter counts them. */
+/** Counts code points, as tabwriter does. */
 export function lengthOf(text: string): number {
   let length = 0;
   for (const _ of text) length += 1;

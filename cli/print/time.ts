@@ -1,4 +1,4 @@
-// Times as `describe` shows them, and durations as users give them.
+// Formats timestamps for `describe`, and parses durations from flags.
 import { parseTimestamp } from '../../schemas/time.ts';
 
 export { parseDuration } from '../../schemas/time.ts';

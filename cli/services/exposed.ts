@@ -1,5 +1,5 @@
-// The Service that exposes a pod, a Deployment or another Service: its selector, ports and labels are those of what it
-// exposes, unless the command line says otherwise, as with `kubectl expose`. Pure.
+// Generates the Service for `troupe expose`, as `kubectl expose` does. Its selector, ports and labels default to those
+// of the exposed pod, workload or Service. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
 import type { PodSpec } from '../../schemas/pod/pod-spec.ts';
 import type { Service } from '../../schemas/service/kind.ts';
@@ -21,7 +21,7 @@ export interface ExposeFlags {
   readonly sessionAffinity?: string;
 }
 
-/** A name of a Service has no more characters. */
+/** Maximum length of a Service name. */
 const MOST_NAME = 63;
 
 interface Port {
@@ -29,7 +29,7 @@ interface Port {
   readonly protocol: string;
 }
 
-/** Errors: a UsageError in kubectl's words. */
+/** Errors: a UsageError with kubectl's message. */
 export function exposedService(object: KubeObject, flags: ExposeFlags): KubeObject {
   const known = portsIn(object);
   const selector = flags.selector ? pairsIn(flags.selector) : selectorIn(object);
@@ -53,7 +53,7 @@ export function exposedService(object: KubeObject, flags: ExposeFlags): KubeObje
   return { apiVersion: 'v1', kind: 'Service', metadata, spec };
 }
 
-/** Of a pod, or of those that a Deployment or ReplicaSet makes. */
+/** Returns the spec of a pod, or the pod template's spec of a Deployment or ReplicaSet. */
 function podSpecIn({ kind, spec }: KubeObject): PodSpec | undefined {
   if (kind === 'Pod') return spec as unknown as PodSpec;
   return isWorkload(kind) ? (spec as unknown as Replicated).template.spec : undefined;
@@ -61,7 +61,7 @@ function podSpecIn({ kind, spec }: KubeObject): PodSpec | undefined {
 
 const isWorkload = (kind: string) => kind === 'Deployment' || kind === 'ReplicaSet';
 
-/** What the object takes connections at, in its own order. */
+/** Returns the object's ports, in declaration order. */
 function portsIn(object: KubeObject): Port[] {
   const pod = podSpecIn(object);
   if (pod) {
@@ -92,7 +92,7 @@ function selectorIn(object: KubeObject): Record<string, string> {
   throw new UsageError(`couldn't retrieve selectors via --selector flag or introspection: ${why}`);
 }
 
-/** `a=b,c=d` */
+/** Parses `a=b,c=d`. */
 function pairsIn(text: string): Record<string, string> {
   return Object.fromEntries(
     text.split(',').map((pair) => {
@@ -105,7 +105,7 @@ function pairsIn(text: string): Record<string, string> {
   );
 }
 
-/** One for each protocol that a port has, unless one is asked for. */
+/** Generates one Service port per port and protocol, unless `--protocol` selects one protocol. */
 function portsOf(
   { port, protocol, targetPort, clusterIp }: ExposeFlags,
   known: readonly Port[],

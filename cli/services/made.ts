@@ -1,4 +1,4 @@
-// Services put together on the command line, as `kubectl create service` does it. Pure.
+// Generates a Service from flags, as `kubectl create service` does. Pure.
 import { portNameErrors, portNumberErrors, subdomainErrors } from '../../schemas/names.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import type { ServicePort, ServiceSpec } from '../../schemas/service/spec.ts';
@@ -18,11 +18,11 @@ const TYPES: Readonly<Record<string, NonNullable<ServiceSpec['type']>>> = {
   externalname: 'ExternalName',
 };
 
-/** Flags that one type alone takes. */
+/** Flags that apply to only one Service type. */
 const OF_TYPE = { nodePort: 'nodeport', clusterip: 'clusterip', externalName: 'externalname' } as const;
 const FLAGS = { nodePort: '--node-port', clusterip: '--clusterip', externalName: '--external-name' } as const;
 
-/** `word`: `clusterip`, `nodeport`, `loadbalancer`, `externalname`. Errors: a UsageError in kubectl's words. */
+/** `word` is `clusterip`, `nodeport`, `loadbalancer` or `externalname`. Errors: a UsageError with kubectl's message. */
 export function madeService(word: string, name: string, flags: ServiceFlags): KubeObject {
   const type = Object.hasOwn(TYPES, word) ? TYPES[word] : undefined;
   if (!type) throw new UsageError(`unknown command "${word}"`, 'create');
@@ -48,7 +48,7 @@ export function madeService(word: string, name: string, flags: ServiceFlags): Ku
   return { apiVersion: 'v1', kind: 'Service', metadata: { name, labels: { app: name } }, spec };
 }
 
-/** `80`, `80:8080`, `80:http`. */
+/** Parses `80`, `80:8080` or `80:http`. */
 function portOf(text: string): ServicePort {
   const [first = '', second = first] = text.split(':');
   const port = numberOf(first, '--tcp', 1);

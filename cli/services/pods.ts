@@ -1,5 +1,5 @@
-// The pod that a word of the command line leads to: the pod itself, or of a Service or workload the one that is
-// likeliest to answer, waited for when there is none yet. In kubectl's order and words. It reaches into nothing.
+// Resolves a `POD` or `TYPE/NAME` argument to a pod. For a Service or workload it picks the pod most likely to respond,
+// and waits if there is none yet. Follows kubectl's ranking and messages. It does not connect to the pod.
 
 import type { Client } from '../../messaging/client/index.ts';
 import { selectorText } from '../../schemas/columns/workloads.ts';
@@ -16,13 +16,13 @@ import type { Session } from '../session.ts';
 export interface Reached {
   /** Name of the pod. */
   readonly pod: string;
-  /** The Service that led to it. */
+  /** The Service through which the pod was selected. */
   readonly service?: Service;
 }
 
 const WAIT = '1m';
 
-/** Declared by commands that reach into pods by what selects them. */
+/** The flag of commands that accept a Service or workload in place of a pod. */
 export const WAIT_FLAG = [
   '--pod-running-timeout <duration>',
   'wait so long until what is named has a pod',
@@ -70,7 +70,9 @@ export function selectsPods(plural: string): boolean {
   return SELECTING.includes(plural);
 }
 
-/** At least one, the likeliest to answer first. Errors: `TIMEOUT`, a UsageError for a Service without a selector. */
+/**
+ * Resolves to at least one pod, best first. Errors: `SETUP` on timeout, a UsageError for a Service without a selector.
+ */
 export async function podsBehind(
   session: Session,
   client: Client,
@@ -126,14 +128,14 @@ async function firstOf(
 
 const PHASES = ['Pending', 'Unknown', 'Running'];
 
-/** On a node before not, by phase, ready before not, staying before leaving; then ready for longer, calmer, older. */
+/** Ranks pods: scheduled first, then by phase, ready, not terminating, ready for longer, fewer restarts, and older. */
 function byHope(left: Pod, right: Pod): number {
   const [a, b] = [hopeOf(left), hopeOf(right)];
   const at = a.findIndex((value, i) => value !== b[i]);
   return at < 0 ? 0 : a[at]! < b[at]! ? 1 : -1;
 }
 
-/** The greater at the first difference, the likelier it answers. */
+/** Returns a pod's sort key. The pod with the greater value at the first difference ranks higher. */
 function hopeOf({ metadata, spec, status }: Pod): (number | boolean)[] {
   const ready = findCondition(status?.conditions, 'Ready');
   const restarts = (status?.containerStatuses ?? []).map(({ restartCount = 0 }) => restartCount);

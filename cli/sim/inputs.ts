@@ -20,7 +20,7 @@ export interface Inputs {
   readonly objects: readonly KubeObject[];
   readonly scenario: Scenario;
   readonly warnings: readonly string[];
-  /** Returns the error as it is shown to the user. */
+  /** Adds the file and line to an error, for display to the user. */
   explain(error: unknown): unknown;
 }
 

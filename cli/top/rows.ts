@@ -1,4 +1,5 @@
-// The rows of `troupe top` in kubectl's units: thousandths of a core, mebibytes, and per cent of what a node has.
+// Builds the rows of `troupe top` in kubectl's units: millicores, mebibytes, and percent of a node's allocatable
+// resources.
 import type { Node } from '../../schemas/node.ts';
 import type { KubeObject } from '../../schemas/object.ts';
 import { bytesOf, cpuMillis } from '../../schemas/quantity.ts';
@@ -13,7 +14,7 @@ export interface TopRow {
   readonly container: string;
   readonly cpuMillis: number;
   readonly memoryBytes: number;
-  /** Per cent of the node, or why there is none. */
+  /** Percentage of the node's allocatable amount, or `<unknown>`. */
   readonly cpuShare: string;
   readonly memoryShare: string;
 }

@@ -1,4 +1,5 @@
-// When a host takes a node for lost, and how fast it lets go of pods: named as Kubernetes' controller manager names it.
+// The flags that set when a node is considered unreachable and how fast its pods are evicted. They are named as in
+// kube-controller-manager.
 import type { Command } from 'commander';
 import type { LivenessLimits } from '../../actors/node/liveness.ts';
 import { UsageError } from '../errors.ts';
@@ -9,7 +10,7 @@ export interface LivenessFlags {
   readonly nodeEvictionRate?: string;
 }
 
-/** Two heartbeats, so that one that is lost means nothing. */
+/** Two heartbeat intervals, so that one lost heartbeat has no effect. */
 const LEAST_MS = 2_000;
 
 export function declareLiveness(on: Command): Command {
@@ -21,7 +22,7 @@ export function declareLiveness(on: Command): Command {
     .option('--node-eviction-rate <number>', 'failed nodes per second whose pods are evicted (default: 0.1)');
 }
 
-/** Undefined when none is given: Kubernetes'. */
+/** Returns undefined if neither flag is set, so that Kubernetes' defaults apply. */
 export function livenessOf(flags: LivenessFlags, command: string): Partial<LivenessLimits> | undefined {
   const { nodeMonitorGracePeriod: period, nodeEvictionRate: rate } = flags;
   if (period === undefined && rate === undefined) return undefined;

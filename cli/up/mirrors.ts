@@ -1,7 +1,7 @@
-// Reads `--registry-mirror NAME=URL`, and URL alone, which stands for all registries.
+// Parses `--registry-mirror NAME=URL`. A URL without a name applies to all registries.
 import { UsageError } from '../errors.ts';
 
-/** Errors: a UsageError for what is no http address or no registry's name. */
+/** Errors: a UsageError for an invalid HTTP URL or registry name. */
 export function mirrorsOf(given: readonly string[]): Record<string, string> {
   const mirrors: Record<string, string> = {};
   for (const text of given) {

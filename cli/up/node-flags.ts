@@ -1,4 +1,4 @@
-// The address and the bounds of a node that can be set where it is started, named as kubelet names them.
+// The flags that set a node's IP address and limits. They are named as in kubelet.
 
 import type { Command } from 'commander';
 import { type Threshold, thresholdsOf } from '../../actors/node/agent/eviction/thresholds.ts';
@@ -59,14 +59,14 @@ export function declareNodeLimits(on: Command): Command {
     .option('--kube-reserved <quantities>', 'resources reserved for Troupe and the container runtime');
 }
 
-/** Undefined when it is not given: that of the default route. */
+/** Returns undefined if the flag is not set, so that the address of the default route is used. */
 export function nodeIpOf({ nodeIp }: NodeLimitFlags, command: string): string | undefined {
   const problem = nodeIp === undefined ? undefined : nodeIpProblem(nodeIp);
   if (problem) throw invalid('--node-ip', nodeIp!, problem, command);
   return nodeIp;
 }
 
-/** Undefined when it is not given: kubelet's. */
+/** Returns undefined if the flag is not set, so that kubelet's defaults apply. */
 export function evictionHardOf(
   { evictionHard }: NodeLimitFlags,
   command: string,
@@ -79,7 +79,7 @@ export function evictionHardOf(
   }
 }
 
-/** What both flags keep together. Undefined when none is given: nothing. */
+/** Returns the sum of both flags, or undefined if neither is set and nothing is reserved. */
 export function reservedFrom(
   { kubeReserved, systemReserved }: NodeLimitFlags,
   command: string,
@@ -95,7 +95,7 @@ export function reservedFrom(
   return bothReserved(read('--kube-reserved', kubeReserved), read('--system-reserved', systemReserved));
 }
 
-/** Undefined when none is given: kubelet's. */
+/** Returns undefined if neither flag is set, so that kubelet's defaults apply. */
 export function imageThresholdsOf(flags: NodeLimitFlags, command: string): ImageThresholds | undefined {
   const { imageGcHighThreshold, imageGcLowThreshold } = flags;
   if (imageGcHighThreshold === undefined && imageGcLowThreshold === undefined) return undefined;

@@ -1,13 +1,12 @@
-// Tells the user what takes time: a step that lasts longer than a second says so, with the seconds that have
-// passed, and goes on saying it; a step that is quicker is one line when it is done. Writes to standard error
-// only.
+// Reports progress on standard error. A step that lasts longer than a second is shown repeatedly with its elapsed time.
+// A faster step prints only its result line.
 
 import type { Output, Step } from '../../daemon/reporting.ts';
 import type { Clock, Timer } from '../../messaging/ports.ts';
 import { CLEAR_LINE } from '../print/printable.ts';
 
 const FIRST_MS = 1_000;
-/** Where lines cannot be overwritten, they come less often. */
+/** Updates are less frequent when lines cannot be overwritten. */
 const EACH_MS = { terminal: 1_000, file: 5_000 };
 
 export class Progress {
@@ -23,7 +22,7 @@ export class Progress {
     this.#out.write(`${line}\n`);
   }
 
-  /** Begins a step; `text` is what is being waited for. */
+  /** Starts a step. `text` describes what the command is waiting for. */
   step(text: string): Step {
     const clock = this.#clock;
     const out = this.#out;

@@ -1,4 +1,4 @@
-// How a node leads the packets of Services, named as kube-proxy names it.
+// The flags that choose how a node proxies Service traffic. They are named as in kube-proxy.
 import type { Command } from 'commander';
 import { SCHEDULERS, type Scheduler } from '../../actors/node/drivers/network/ipvs/virtual.ts';
 import {
@@ -22,7 +22,7 @@ export function declareProxy(on: Command): Command {
     .option('--ipvs-scheduler <name>', `IPVS scheduler: ${SCHEDULERS.join(', ')} (default: rr)`);
 }
 
-/** Undefined when none is given. */
+/** Returns undefined if neither flag is set. */
 export function proxyOf({ proxyMode, ipvsScheduler }: ProxyFlags, command: string): ProxyChoice | undefined {
   if (proxyMode === undefined && ipvsScheduler === undefined) return undefined;
   const mode = oneOf<ProxyMode>('--proxy-mode', proxyMode, PROXY_MODES, command);

@@ -36,13 +36,13 @@ export function declareRemembered(on: Command): Command {
 }
 
 export interface MergedFlags<Flags> {
-  /** The given flags over the remembered ones. */
+  /** The remembered flags, overridden by those on the command line. */
   readonly flags: Flags;
-  /** For the new plan. */
+  /** The flags to store in the new plan. */
   readonly saved: SavedFlags;
   /** Names of the remembered flags that were not given again, such as `--sync-always`. */
   readonly inherited: readonly string[];
-  /** Names of the flags whose value differs from the former plan's. */
+  /** Names of the flags whose value differs from the previous plan's. */
   readonly changed: readonly string[];
 }
 

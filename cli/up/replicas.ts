@@ -1,15 +1,18 @@
-// The flag that says how many NATS servers keep each write.
+// `--replicas`: the number of NATS servers that store each write.
 import type { Command } from 'commander';
 import { UsageError } from '../errors.ts';
 
-/** As many as a stream of NATS can have. */
+/** JetStream's maximum number of replicas for a stream. */
 const MOST = 5;
 
 export function declareReplicas(on: Command): Command {
   return on.option('--replicas <number>', 'JetStream replicas: 1, 3 or 5 (default: 3 on a NATS cluster)');
 }
 
-/** Errors: a UsageError for what is no number of copies; an even one outlives no more losses than one less. */
+/**
+ * Errors: a UsageError unless the count is 1, 3 or 5. An even count tolerates no more failures than the odd one below
+ * it.
+ */
 export function replicasOf(text: string | undefined, command: string): number | undefined {
   if (text === undefined) return undefined;
   const replicas = Number(text);

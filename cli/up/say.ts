@@ -1,10 +1,10 @@
-// What `up` tells when it is done: what runs, what the store does not promise, and what to do next.
+// The summary that `up` prints when the cluster is ready: the node, and suggested next commands.
 import { basename, relative } from 'node:path';
 import type { Place } from '../../daemon/place.ts';
 import type { Up } from '../../daemon/start.ts';
 import type { Node } from '../../schemas/node.ts';
 
-/** How the user calls this program, for lines to copy. */
+/** Returns the command with which the user invoked this program, for hints that can be copied. */
 export function commandName(argv: readonly string[], workingDirectory: string): string {
   const program = argv[1] ?? 'troupe';
   if (basename(program) === 'troupe') return 'troupe';
@@ -12,7 +12,7 @@ export function commandName(argv: readonly string[], workingDirectory: string): 
   return `node ${path.startsWith('../..') ? program : path}`;
 }
 
-/** Adds what other commands need to find a cluster that is not the default one. */
+/** Returns the flag that other commands need to find a cluster outside the default directory. */
 export function contextWords(up: Pick<Up, 'place'>, defaultDirectory: string): string {
   return up.place.directory === defaultDirectory ? '' : ` --context-file ${up.place.context}`;
 }

@@ -1,5 +1,5 @@
-// The addresses and ports of a cluster's Services, named as Kubernetes' API server names them. Checked here, so that
-// what is wrong is said where it is typed and not in the log of a host.
+// The flags for a cluster's pod and Service address ranges and node ports, named as in Kubernetes. They are validated
+// here, so that an error reaches the user instead of a host's log.
 import type { Command } from 'commander';
 import { balancerPool } from '../../actors/service/load-balancer/pool.ts';
 import { checkedPodNetwork, checkedRanges, type ServiceRanges } from '../../actors/service/settled.ts';
@@ -33,7 +33,7 @@ export function declareServices(on: Command): Command {
     );
 }
 
-/** Undefined when none is given: what the cluster has. */
+/** Returns undefined if no flag is set, so that the cluster keeps its ranges. */
 export function servicesOf(flags: ServiceFlags, command: string): Partial<ServiceRanges> | undefined {
   const { serviceClusterIpRange: network, serviceNodePortRange: nodePorts } = flags;
   const pods = checked('cluster-cidr', flags.clusterCidr, command, (text) =>
@@ -49,14 +49,16 @@ export function servicesOf(flags: ServiceFlags, command: string): Partial<Servic
   };
 }
 
-/** Undefined when none is given. Whether it overlaps a network of services that is not said the cluster finds out. */
+/**
+ * Returns undefined if the flag is not set. Without `--service-cluster-ip-range`, the cluster checks for overlap later.
+ */
 export function loadBalancerPoolOf(flags: ServiceFlags, command: string): string | undefined {
   const { loadBalancerPool, serviceClusterIpRange } = flags;
   const check = (text: string) => balancerPool(text, serviceClusterIpRange);
   return checked('load-balancer-pool', loadBalancerPool, command, check)?.text;
 }
 
-/** The same as words for a host, which reads them likewise. */
+/** Converts the flags back to arguments for `troupe host`. */
 export function serviceWords(flags: ServiceFlags): string[] {
   const { serviceClusterIpRange: network, serviceNodePortRange: nodePorts, loadBalancerPool } = flags;
   const words: string[] = [];

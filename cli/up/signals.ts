@@ -1,13 +1,13 @@
-// Ends work that has something to take away: like the command's own signal, but also when the terminal goes
-// away, and deaf to a second Ctrl-C, which would leave half of it behind.
+// An abort signal for commands that must clean up. It follows the command's own signal and also fires on SIGHUP. A
+// second Ctrl-C is ignored, because it would leave the cleanup incomplete.
 
 export interface Ending {
   readonly signal: AbortSignal;
-  /** The process may be interrupted again. */
+  /** Restores the default signal handling. */
   release(): void;
 }
 
-/** `repeated` is called for each further signal while things are being taken away. */
+/** `repeated` is called for each further signal during cleanup. */
 export function careful(signal: AbortSignal, repeated: () => void): Ending {
   const ending = new AbortController();
   const end = () => ending.abort();

@@ -1,4 +1,4 @@
-// Jobs and CronJobs put together on the command line, as `kubectl create` does it.
+// Generates Jobs and CronJobs from flags, as `kubectl create` does.
 import type { KubeObject } from '../../schemas/object.ts';
 import { controlledBy } from '../../schemas/owner.ts';
 import type { CronJob } from '../../schemas/workload/cron-job.ts';
@@ -14,7 +14,7 @@ export interface JobFlags extends Pick<DeploymentFlags, 'image' | 'dashed'> {
   readonly restart?: string;
 }
 
-/** With `--from` the next Job of a CronJob, before its time. Errors: a UsageError in kubectl's words. */
+/** With `--from`, builds the Job from a CronJob's template. Errors: a UsageError with kubectl's message. */
 export async function madeJob(name: string, flags: JobFlags, session: Session): Promise<KubeObject> {
   const { from, image, dashed = [] } = flags;
   if ((from === undefined) === (image === undefined)) {
@@ -34,7 +34,7 @@ export async function madeJob(name: string, flags: JobFlags, session: Session): 
   return { ...job, metadata: { name, ...labels, annotations, ownerReferences: [owner] }, spec: { ...spec } };
 }
 
-/** Errors: a UsageError in kubectl's words. */
+/** Errors: a UsageError with kubectl's message. */
 export function madeCronJob(name: string, flags: JobFlags): KubeObject {
   const { schedule, image, restart = 'OnFailure' } = flags;
   for (const [flag, value] of Object.entries({ image, schedule })) {

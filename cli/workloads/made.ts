@@ -1,4 +1,4 @@
-// Deployments put together on the command line, as `kubectl create deployment` does it. Pure.
+// Generates a Deployment from flags, as `kubectl create deployment` does. Pure.
 import type { KubeObject } from '../../schemas/object.ts';
 import { UsageError } from '../errors.ts';
 
@@ -6,11 +6,11 @@ export interface DeploymentFlags {
   readonly image?: readonly string[];
   readonly replicas?: string;
   readonly port?: string;
-  /** The words behind `--`: what the container runs instead of what its image says. */
+  /** The arguments after `--`, which replace the image's command. */
   readonly dashed?: readonly string[];
 }
 
-/** Errors: a UsageError in kubectl's words. */
+/** Errors: a UsageError with kubectl's message. */
 export function madeDeployment(
   name: string,
   { image = [], replicas = '1', port, dashed: command = [] }: DeploymentFlags,
@@ -32,7 +32,7 @@ export function madeDeployment(
   return { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name, labels }, spec };
 }
 
-/** `registry/nginx:1.27` runs in the container `nginx`. */
+/** Derives a container name from an image: `registry/nginx:1.27` becomes `nginx`. */
 function nameFor(image: string): string {
   const [name = ''] = image.slice(image.lastIndexOf('/') + 1).split(/[:@]/);
   return name.replace(/[_.]/g, '-');
